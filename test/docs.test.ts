@@ -153,7 +153,7 @@ describe('the lists of names', () => {
   });
 
   test.each([
-    ['Operation', '- `operation`:'],
+    ['OperationLabel', '- `operation`:'],
     ['BatchedOperation', '- `operation` inside a batch:'],
     ['RequestOutcome', '- `outcome`:'],
   ])('metrics.md lists every label value of the type %s', (type, item) => {

@@ -1,12 +1,12 @@
 /** The bodies of the /v1/auth routes, as JSON schemas and as types. */
 import { authLimits } from './limits.ts';
 import { base64, duration, flag, list, name, object, text, time } from './schema-parts.ts';
-import type { Infer } from './schema-types.ts';
+import type { InferJson } from './schema-types.ts';
 
-export type RoleBody = Infer<typeof role>;
-export type TokenBody = Infer<typeof token>;
-export type CreatedTokenBody = Infer<typeof authSchemas.createdToken>;
-export type SelfBody = Infer<typeof authSchemas.self>;
+export type RoleBody = InferJson<typeof role>;
+export type TokenBody = InferJson<typeof token>;
+export type CreatedTokenBody = InferJson<typeof authSchemas.createdToken>;
+export type SelfBody = InferJson<typeof authSchemas.self>;
 export type GrantsBody = Pick<RoleBody, keyof typeof grants | keyof typeof binaryGrants>;
 
 /** Key prefixes. The empty prefix covers all keys. Responses use the `Base64` lists for bytes that are not UTF-8. */

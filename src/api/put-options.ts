@@ -12,8 +12,10 @@ const rows = {
 } as const;
 
 export type PutOptionName = keyof typeof rows;
-type Source = { readonly [Name in PutOptionName | 'ttl']?: unknown };
-export type Given<From extends Source> = { readonly [Name in PutOptionName]?: Exclude<From[Name], false | undefined> };
+type PutOptionSource = { readonly [Name in PutOptionName | 'ttl']?: unknown };
+export type Given<From extends PutOptionSource> = {
+  readonly [Name in PutOptionName]?: Exclude<From[Name], false | undefined>;
+};
 
 export const putOptionNames = Object.keys(rows) as readonly PutOptionName[];
 export const putOptions = putOptionNames.map((name) => {
@@ -25,7 +27,7 @@ export const putOptionSchemas = Object.fromEntries(putOptions.map(({ name, schem
 };
 
 /** Picks the options that are set and not false. Returns undefined if none is, so that a plain put allocates nothing. */
-export function givenPutOptions<From extends Source>(from: From): Given<From> | undefined {
+export function givenPutOptions<From extends PutOptionSource>(from: From): Given<From> | undefined {
   // List every row here. Most puts have no option, and the loop's lookups would cost each of them 100 ns.
   if ((from.keepTtl ?? from.lease ?? from.keepLease) === undefined) return undefined;
   let given: Record<string, unknown> | undefined;
@@ -37,6 +39,6 @@ export function givenPutOptions<From extends Source>(from: From): Given<From> | 
 }
 
 /** The options that are set together with the one that they exclude. */
-export function conflictingPutOptions(from: Source): typeof putOptions {
+export function conflictingPutOptions(from: PutOptionSource): typeof putOptions {
   return putOptions.filter(({ name, excludes }) => excludes && from[name] && from[excludes] !== undefined);
 }

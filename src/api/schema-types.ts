@@ -4,34 +4,36 @@
  * The type of the values that `Schema` accepts. It covers only the keywords that the API's schemas use. `Absent` is
  * added to the type of each optional field: a sender passes `undefined`, which `JSON.stringify` omits.
  */
-export type Infer<Schema, Absent = never> = Schema extends { const: infer Value } | { enum: readonly (infer Value)[] }
+export type InferJson<Schema, Absent = never> = Schema extends
+  | { const: infer Value }
+  | { enum: readonly (infer Value)[] }
   ? Value
   : Schema extends { properties: infer Properties; required: readonly (infer Name)[] }
-    ? Fields<Properties, Name, Absent>
+    ? InferredFields<Properties, Name, Absent>
     : Schema extends { oneOf: readonly (infer One)[] }
       ? Schema extends { discriminator: object }
-        ? Infer<One, Absent>
-        : Merged<Extract<Infer<One, Absent>, object>, Absent> | Exclude<Infer<One, Absent>, object>
+        ? InferJson<One, Absent>
+        : MergedUnion<Extract<InferJson<One, Absent>, object>, Absent> | Exclude<InferJson<One, Absent>, object>
       : Schema extends { items: infer Item }
         ? Schema extends { minItems: 2; maxItems: 2 }
-          ? readonly [Infer<Item>, Infer<Item>]
-          : readonly Infer<Item, Absent>[]
+          ? readonly [InferJson<Item>, InferJson<Item>]
+          : readonly InferJson<Item, Absent>[]
         : Schema extends { additionalProperties: infer Value }
-          ? Readonly<Record<string, Infer<Value>>>
+          ? Readonly<Record<string, InferJson<Value>>>
           : Schema extends { type: infer Name }
             ? Primitives[(Name extends readonly (infer One)[] ? One : Name) & keyof Primitives]
             : unknown;
 
 type Primitives = { string: string; number: number; integer: number; boolean: boolean; null: null };
-type Fields<Properties, Required, Absent> = {
-  readonly [Name in keyof Properties & Required]: Infer<Properties[Name], Absent>;
-} & { readonly [Name in Exclude<keyof Properties, Required>]?: Infer<Properties[Name], Absent> | Absent };
+type InferredFields<Properties, Required, Absent> = {
+  readonly [Name in keyof Properties & Required]: InferJson<Properties[Name], Absent>;
+} & { readonly [Name in Exclude<keyof Properties, Required>]?: InferJson<Properties[Name], Absent> | Absent };
 
 /**
  * Merges alternatives such as `{ key }` and `{ keyBase64 }` into one object type. A field is optional unless every
  * alternative requires it. This suits the server, which sets both fields so that V8 sees one object shape.
  */
-type Merged<Union, Absent> = Pick<Union, keyof Union> & {
+type MergedUnion<Union, Absent> = Pick<Union, keyof Union> & {
   readonly [Name in Exclude<AnyKey<Union>, keyof Union>]?: AnyValue<Union, Name> | Absent;
 };
 type AnyKey<Union> = Union extends unknown ? keyof Union : never;

@@ -27,7 +27,7 @@ import {
   withKey,
   type Properties,
 } from './schema-parts.ts';
-import type { FieldPaths, Infer, UnlessMismatched } from './schema-types.ts';
+import type { FieldPaths, InferJson, UnlessMismatched } from './schema-types.ts';
 
 const problem = object(
   {
@@ -173,11 +173,11 @@ export const schemas = {
 export type SchemaName = keyof typeof schemas;
 
 /** A response body as a client parses it. */
-export type ResponseBody<Name extends SchemaName> = Infer<(typeof schemas)[Name]>;
+export type ResponseBody<Name extends SchemaName> = InferJson<(typeof schemas)[Name]>;
 /** A response body as the server builds it: an optional field may be undefined. */
-export type OutgoingBody<Name extends SchemaName> = Infer<(typeof schemas)[Name], undefined>;
+export type OutgoingBody<Name extends SchemaName> = InferJson<(typeof schemas)[Name], undefined>;
 /** Unlike `ResponseBody<'watchLine'>`, this union can be narrowed by `event`. It omits the events that are opt-in. */
-export type WatchLine = Exclude<Infer<(typeof schemas.watchLine.oneOf)[number]>, { event: 'page' | 'transaction' }>;
+export type WatchLine = Exclude<InferJson<(typeof schemas.watchLine.oneOf)[number]>, { event: 'page' | 'transaction' }>;
 
 /**
  * The body of a response, provided that the client's public type `Public` has exactly its fields, apart from those in
@@ -191,9 +191,11 @@ export type Documented<Name extends SchemaName, Public, Undocumented = never> = 
 >;
 
 /** The request bodies, once they have been validated. */
-export type RequestBodies = { readonly [Name in keyof typeof requestSchemas]: Infer<(typeof requestSchemas)[Name]> };
-export type JsonOperation = Infer<typeof batchOperations.items>;
-export type JsonComparison = Infer<typeof comparison>;
+export type RequestBodies = {
+  readonly [Name in keyof typeof requestSchemas]: InferJson<(typeof requestSchemas)[Name]>;
+};
+export type JsonOperation = InferJson<typeof batchOperations.items>;
+export type JsonComparison = InferJson<typeof comparison>;
 export type JsonTransaction = RequestBodies['transaction'];
 export type JsonBatch = { readonly idempotencyKey?: string; readonly idempotencyKeys?: readonly string[] } & (
   | RequestBodies['batch']
@@ -201,7 +203,7 @@ export type JsonBatch = { readonly idempotencyKey?: string; readonly idempotency
 );
 /** The schemas require exactly one field of each of these pairs. */
 export type KeyFields = Pick<JsonComparison, 'key' | 'keyBase64'>;
-export type ValueFields = Pick<Infer<typeof comparison, undefined>, 'value' | 'valueBase64'>;
+export type ValueFields = Pick<InferJson<typeof comparison, undefined>, 'value' | 'valueBase64'>;
 
 /** Decimal text carries the 64-bit integers that a JSON number cannot. */
 const amount = { type: ['string', 'number'] } as const;

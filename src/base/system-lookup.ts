@@ -91,7 +91,7 @@ const childProgram = `
     });
   });`;
 
-interface Reply {
+interface LookupReply {
   readonly id?: number;
   readonly code?: string;
   readonly addresses?: readonly string[];
@@ -100,7 +100,7 @@ interface Reply {
 interface Child {
   readonly process: ChildProcess;
   /** By request id. Called without a reply if the process could not start. */
-  readonly waiting: Map<number, (reply: Reply | undefined) => void>;
+  readonly waiting: Map<number, (reply: LookupReply | undefined) => void>;
   /** Runs from a request until the child's next message. */
   watchdog?: NodeJS.Timeout | undefined;
 }
@@ -146,7 +146,7 @@ function startChild(): Child | undefined {
     for (const finish of child.waiting.values()) finish(hasStarted ? { code: 'EAI_AGAIN' } : undefined);
   };
   spawned.on('error', end).on('disconnect', end);
-  spawned.on('message', (reply: Reply) => {
+  spawned.on('message', (reply: LookupReply) => {
     hasStarted = true;
     clearTimeout(child.watchdog);
     child.watchdog = undefined;

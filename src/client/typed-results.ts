@@ -10,8 +10,10 @@ import type { BatchOperation, BatchResult, Transaction, TxnOperation, TxnOutcome
 
 export type OperationNames = readonly BatchOperation['op'][];
 
-type Success = Exclude<BatchResult, { type: 'failed' }>;
-type ResultOf<Name> = [Name] extends [never] ? Success : Success & Omit<Extract<Success, { type: Name }>, 'type'>;
+type BatchSuccess = Exclude<BatchResult, { type: 'failed' }>;
+type ResultOf<Name> = [Name] extends [never]
+  ? BatchSuccess
+  : BatchSuccess & Omit<Extract<BatchSuccess, { type: Name }>, 'type'>;
 
 type Named<Operation, Names extends OperationNames> = {
   readonly [At in keyof Names]: Operation & { readonly op: Names[At] };
@@ -35,9 +37,9 @@ export type BatchOf<Names extends OperationNames> = Named<BatchOperation, Names>
 export type BatchResultsOf<Names extends OperationNames> = BatchResult[] &
   Positions<Names, Extract<BatchResult, { type: 'failed' }>>;
 
-type Conditions = Omit<Transaction, 'then' | 'else'>;
+type TransactionConditions = Omit<Transaction, 'then' | 'else'>;
 
-export interface TransactionOf<Then extends OperationNames, Else extends OperationNames> extends Conditions {
+export interface TransactionOf<Then extends OperationNames, Else extends OperationNames> extends TransactionConditions {
   /** Runs if every comparison holds. */
   readonly then?: Named<TxnOperation, Then>;
   readonly else?: Named<TxnOperation, Else>;
@@ -45,7 +47,7 @@ export interface TransactionOf<Then extends OperationNames, Else extends Operati
 
 /** It compares nothing, so `then` runs. */
 export type UnconditionalOf<Then extends OperationNames> = { readonly then: Named<TxnOperation, Then> } & {
-  readonly [Name in keyof Conditions | 'else']?: never;
+  readonly [Name in keyof TransactionConditions | 'else']?: never;
 };
 
 export type BranchResultOf<Names extends OperationNames, Succeeded extends boolean = boolean> = TxnOutcome<

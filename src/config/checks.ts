@@ -3,12 +3,12 @@ import { Ajv, type ErrorObject } from 'ajv';
 import { isLoopback } from '../base/loopback.ts';
 import { initialFactor } from '../topology/replication.ts';
 import { defaults, type Config } from './config.ts';
-import { isSection, type Schema } from './declaration.ts';
+import { isSection, type ConfigSchema } from './declaration.ts';
 import { configKeys, configSchema } from './schema.ts';
 import { memberFields } from './sections/bootstrap.ts';
 
 /** `expected` is undefined for an unknown setting. */
-export interface Problem {
+export interface SettingProblem {
   readonly path: string;
   readonly expected: string | undefined;
   readonly found: unknown;
@@ -24,7 +24,7 @@ export interface Problem {
  * Checks types and ranges, and reports at most one problem per setting. To keep startup fast, it skips the schema
  * itself and the settings that have their default. A test validates those.
  */
-export function checkKeys(candidate: Readonly<Record<string, unknown>>): Problem[] {
+export function checkKeys(candidate: Readonly<Record<string, unknown>>): SettingProblem[] {
   const trusted = { meta: false, validateSchema: false, code: { optimize: false } } as const;
   const ajv = new Ajv({ allErrors: true, strict: true, verbose: true, ...trusted });
   const validate = ajv.compile(toJsonSchema(configSchema, { candidate, trusted: defaults }));
@@ -35,7 +35,7 @@ export function checkKeys(candidate: Readonly<Record<string, unknown>>): Problem
 
 /** Converts the schema for ajv. With `known`, omits the settings in which `candidate` equals `trusted`. */
 export function toJsonSchema(
-  schema: Schema,
+  schema: ConfigSchema,
   known?: { readonly candidate: unknown; readonly trusted: unknown },
 ): object {
   if (!isSection(schema)) return schema.check;
@@ -60,7 +60,7 @@ function member(value: unknown, name: string): unknown {
     : undefined;
 }
 
-function toProblem(error: ErrorObject): Problem {
+function toProblem(error: ErrorObject): SettingProblem {
   const parent = dotted(error.instancePath);
   const within = (name: unknown): string => (parent === '' ? String(name) : `${parent}.${String(name)}`);
   if (error.keyword === 'additionalProperties') {
@@ -90,7 +90,7 @@ function expectation(path: string): string {
 }
 
 /** Checks the rules between settings. Each setting must already have passed `checkKeys`. */
-export function checkTogether(config: Config): Problem[] {
+export function checkTogether(config: Config): SettingProblem[] {
   return [
     ...timing(config),
     ...sizes(config),
@@ -101,7 +101,7 @@ export function checkTogether(config: Config): Problem[] {
   ];
 }
 
-function bootstrapOrJoin({ bootstrap, join }: Config): Problem[] {
+function bootstrapOrJoin({ bootstrap, join }: Config): SettingProblem[] {
   if (bootstrap === undefined && join === undefined) {
     return [
       {
@@ -115,7 +115,7 @@ function bootstrapOrJoin({ bootstrap, join }: Config): Problem[] {
   return [{ path: 'join', expected: 'only one of bootstrap and join', found: join }];
 }
 
-function timing({ raft, snapshots, storage, transport, limits }: Config): Problem[] {
+function timing({ raft, snapshots, storage, transport, limits }: Config): SettingProblem[] {
   const heartbeatMs = raft.heartbeatTicks * raft.tickMs;
   return rules([
     // Two lost heartbeats must not start an election.
@@ -181,7 +181,7 @@ function timing({ raft, snapshots, storage, transport, limits }: Config): Proble
 }
 
 /** The largest value, with its key and fields, must fit every limit on the write path, or it could never be written. */
-function sizes({ raft, snapshots, storage, transport, limits }: Config): Problem[] {
+function sizes({ raft, snapshots, storage, transport, limits }: Config): SettingProblem[] {
   const single = limits.valueBytesMax + limits.keyBytesMax + fieldBytes;
   const largest = Math.max(single, limits.commandBytesMax);
   const perEntry = `the largest command, or value with its key and fields (${largest} bytes)`;
@@ -247,7 +247,7 @@ function sizes({ raft, snapshots, storage, transport, limits }: Config): Problem
 /** Room for content type, indexes, terms and checksums around one value. */
 const fieldBytes = 64 * 1024;
 
-function addresses(config: Config): Problem[] {
+function addresses(config: Config): SettingProblem[] {
   const { http, peer, tls, auth } = config;
   const isSecure = tls.http === 'required' && tls.peer === 'required' && auth.required;
   const exposed = [http, peer].find(({ host }) => !isLoopback(host));
@@ -263,7 +263,7 @@ function addresses(config: Config): Problem[] {
   ]);
 }
 
-function tlsFiles({ tls }: Config): Problem[] {
+function tlsFiles({ tls }: Config): SettingProblem[] {
   const { certFile, keyFile, caFile } = tls;
   // A section that lacks only the certificate must not start a node in plaintext.
   const needsPair = tls.http !== 'off' || tls.peer !== 'off' || (certFile ?? keyFile ?? caFile) !== undefined;
@@ -279,7 +279,7 @@ function tlsFiles({ tls }: Config): Problem[] {
   ]);
 }
 
-function initialMembers({ nodeId, bootstrap }: Config): Problem[] {
+function initialMembers({ nodeId, bootstrap }: Config): SettingProblem[] {
   if (bootstrap === undefined) return [];
   const members = bootstrap.nodes;
   const self = members.find((entry) => entry.nodeId === nodeId);
@@ -307,6 +307,6 @@ function initialMembers({ nodeId, bootstrap }: Config): Problem[] {
 
 type Rule = readonly [holds: boolean, path: string, expected: string, found: unknown];
 
-function rules(list: readonly Rule[]): Problem[] {
+function rules(list: readonly Rule[]): SettingProblem[] {
   return list.filter(([holds]) => !holds).map(([, path, expected, found]) => ({ path, expected, found }));
 }

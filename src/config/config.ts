@@ -2,7 +2,7 @@
  * The types and defaults of a node's settings, derived from the declarations in schema.ts and `sections/`. Most modules
  * import this file, so it must not load the validator.
  */
-import { isSection, type Schema, type ValueOf } from './declaration.ts';
+import { isSection, type ConfigSchema, type ValueOf } from './declaration.ts';
 import { configSchema } from './schema.ts';
 
 export type { InitialMemberConfig } from './sections/bootstrap.ts';
@@ -62,7 +62,7 @@ export type AdvertiseOrigins = Readonly<Record<'http' | 'peer', 'fixed' | 'overr
 /** The settings whose default does not depend on other settings. */
 export const defaults = defaultOf(configSchema) as Omit<Config, 'nodeId' | 'dataDir' | 'http' | 'peer' | 'bootstrap'>;
 
-function defaultOf(schema: Schema): unknown {
+function defaultOf(schema: ConfigSchema): unknown {
   if (!isSection(schema)) return schema.default;
   const entries = Object.entries(schema.properties)
     .map(([name, child]) => [name, defaultOf(child)] as const)

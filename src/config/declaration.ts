@@ -63,12 +63,12 @@ export interface Declaration<Value = unknown> extends Format {
   readonly required?: true;
 }
 
-export interface Section<Properties = Readonly<Record<string, Schema>>> {
+export interface Section<Properties = Readonly<Record<string, ConfigSchema>>> {
   readonly description: string;
   readonly properties: Properties;
 }
 
-export type Schema = Declaration | Section<{ readonly [name: string]: Schema }>;
+export type ConfigSchema = Declaration | Section<{ readonly [name: string]: ConfigSchema }>;
 
 /** The type of the values that a setting or section takes. */
 export type ValueOf<Declared> =
@@ -85,7 +85,7 @@ export function section<Properties extends Section['properties']>(
   return { description, properties };
 }
 
-export function isSection(schema: Schema): schema is Section {
+export function isSection(schema: ConfigSchema): schema is Section {
   return 'properties' in schema;
 }
 

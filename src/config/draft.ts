@@ -1,5 +1,5 @@
 import { redactTokens } from '../api/tokens.ts';
-import type { Problem } from './checks.ts';
+import type { SettingProblem } from './checks.ts';
 import { isSection } from './declaration.ts';
 import { configKeys, configSchema } from './schema.ts';
 import { suggestion } from './nearest-key.ts';
@@ -17,7 +17,7 @@ export class ConfigDraft {
   readonly notices: string[] = [];
   /** The text of each size or duration that was given with a unit, so that an error can quote it. */
   readonly textsWithUnit = new Map<string, string>();
-  readonly #problems: Problem[] = [];
+  readonly #problems: SettingProblem[] = [];
   readonly #values = new Map<string, { readonly value: unknown; readonly source: string }>();
 
   set(path: string, value: unknown, source: string): void {
@@ -33,7 +33,7 @@ export class ConfigDraft {
   }
 
   /** Keeps only a setting's first problem. Later ones, such as a missing value, usually follow from it. */
-  add(problem: Problem): void {
+  add(problem: SettingProblem): void {
     if (!this.#problems.some(({ path }) => path === problem.path)) this.#problems.push(problem);
   }
 
@@ -71,7 +71,10 @@ export class ConfigDraft {
   }
 }
 
-export function describeProblem({ path, expected, found, source, cause, remedy }: Problem, place = source): string {
+export function describeProblem(
+  { path, expected, found, source, cause, remedy }: SettingProblem,
+  place = source,
+): string {
   const subject = place === undefined ? path : `${path} (${place})`;
   if (remedy !== undefined) return `${subject}: unknown setting. ${remedy}`;
   if (expected === undefined) return `${subject}: unknown setting${suggestion(path)}`;

@@ -2,12 +2,12 @@
 import { readFileSync } from 'node:fs';
 import { getNodeValue, parseTree, printParseErrorCode, visit, type JSONVisitor } from 'jsonc-parser';
 import { errorMessage } from '../base/errors.ts';
-import type { Problem } from './checks.ts';
+import type { SettingProblem } from './checks.ts';
 import { decodeText, EncodingError } from '../base/text-encoding.ts';
 
 export type ConfigFile =
   | { readonly type: 'ok'; readonly content: Readonly<Record<string, unknown>> }
-  | { readonly type: 'bad'; readonly problem: Problem };
+  | { readonly type: 'bad'; readonly problem: SettingProblem };
 
 const syntax = { allowTrailingComma: true };
 /** The parser is recursive. A valid configuration has at most five levels. */
@@ -85,10 +85,10 @@ class SyntaxProblem extends Error {
 function checkSyntax(text: string): void {
   const namesByLevel: Set<string>[] = [];
   const at = (line: number, column: number): string => `line ${line + 1}, column ${column + 1}`;
-  const fail = (expected: string, ...[offset, length, line, column]: Token): never => {
+  const fail = (expected: string, ...[offset, length, line, column]: SourceToken): never => {
     throw new SyntaxProblem({ expected, token: text.slice(offset, offset + length), position: at(line, column) });
   };
-  const open = (...token: Token): void => {
+  const open = (...token: SourceToken): void => {
     if (namesByLevel.push(new Set()) > depthMax) fail(`at most ${depthMax} levels of nesting`, ...token);
   };
   const visitor: JSONVisitor = {
@@ -112,7 +112,7 @@ function checkSyntax(text: string): void {
 }
 
 /** Lines and columns count from 0. */
-type Token = [offset: number, length: number, line: number, column: number];
+type SourceToken = [offset: number, length: number, line: number, column: number];
 
 /** Text pasted from a web page may contain no-break or zero-width spaces. */
 function showInvisible(token: string): string {

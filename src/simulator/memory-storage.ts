@@ -15,7 +15,7 @@ import {
   type StateDatabase,
 } from '../storage/database.ts';
 import { type NodeStorageOptions, openNodeStorage } from '../storage/node-storage.ts';
-import type { HighWaterMark, Mark } from '../storage/high-water.ts';
+import type { HighWaterMark, HighWaterPosition } from '../storage/high-water.ts';
 import type { OfflineStorage } from '../storage/forced-recovery.ts';
 
 /**
@@ -60,7 +60,7 @@ export interface MemoryStorage extends OfflineStorage {
 
 interface Disk {
   readonly records: MemoryRecords;
-  mark: Mark | undefined;
+  mark: HighWaterPosition | undefined;
 }
 
 export async function openMemoryStorage(options: MemoryStorageOptions): Promise<MemoryStorage> {

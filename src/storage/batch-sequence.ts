@@ -15,7 +15,7 @@ import type { Scratch } from '../base/bytes.ts';
 import type { StorageConfig } from '../config/config.ts';
 import { StorageCorruption } from './corruption.ts';
 import type { DatabaseBatch, DatabaseName, Databases } from './database.ts';
-import type { Mark } from './high-water.ts';
+import type { HighWaterPosition } from './high-water.ts';
 import { indexKey, nodePartition, RecordKind } from './format/keys.ts';
 import { decodeSequence, encodeSequence } from './format/records.ts';
 
@@ -24,7 +24,7 @@ const recordsMin = 1000;
 const deletionsPerBatchMax = 256;
 
 export interface RecoveredSequence {
-  readonly last: Mark;
+  readonly last: HighWaterPosition;
   readonly firstSequence: number;
   /** The size of each batch from `firstSequence` on. */
   readonly batchBytes: readonly number[];
@@ -33,7 +33,7 @@ export interface RecoveredSequence {
 export class BatchSequence {
   readonly #startCount: number;
   readonly #retainedBytesMin: number;
-  #last: Mark;
+  #last: HighWaterPosition;
   #first: number;
   /** The sizes of the retained batches. The oldest is at `#head`. */
   #batchBytes: number[];
@@ -55,7 +55,7 @@ export class BatchSequence {
   }
 
   /** Adds the next record to `batch` and deletes obsolete ones. Returns the mark to write once it is durable. */
-  append(batch: DatabaseBatch, scratch: Scratch, batchBytes: number): Mark {
+  append(batch: DatabaseBatch, scratch: Scratch, batchBytes: number): HighWaterPosition {
     this.#deleteOld(batch);
     const sequence = this.#last.sequence + 1;
     const record = encodeSequence(scratch, {
@@ -100,7 +100,7 @@ export async function recoverSequence(
   databases: Databases,
   name: DatabaseName,
   startCount: number,
-  mark?: Mark,
+  mark?: HighWaterPosition,
 ): Promise<RecoveredSequence> {
   const database = databases[name];
   const batch = `${name} batch`;
@@ -161,7 +161,7 @@ function keyOf(sequence: number): Buffer {
   return indexKey(nodePartition, RecordKind.batchSequence, sequence);
 }
 
-function checkMark(record: Mark, mark: Mark | undefined): void {
+function checkMark(record: HighWaterPosition, mark: HighWaterPosition | undefined): void {
   if (mark === undefined || mark.sequence !== record.sequence || mark.checksum === record.checksum) return;
   throw new StorageCorruption(`log batch ${record.sequence} is not the one that was acknowledged`);
 }

@@ -2,23 +2,23 @@ import { AssertionError } from '../base/assert.ts';
 import { Scratch } from '../base/bytes.ts';
 import type { BatchSequence } from './batch-sequence.ts';
 import type { Database, DatabaseBatch } from './database.ts';
-import type { Mark } from './high-water.ts';
+import type { HighWaterPosition } from './high-water.ts';
 
-export interface Queued {
+export interface QueuedCommit {
   /** Position in the order of all writes submitted to the storage, across both queues. */
   readonly ordinal: number;
   /** Upper bound on the item's size in a batch. */
   readonly bytes: number;
 }
 
-export interface CommitQueueOptions<Item extends Queued> {
+export interface CommitQueueOptions<Item extends QueuedCommit> {
   readonly database: Database;
   readonly sequence: BatchSequence;
   readonly batchBytesMax: number;
   /** Adds the items to the batch. Returns the bytes added. */
   readonly encode: (items: readonly Item[], batch: DatabaseBatch, scratch: Scratch) => number;
   /** Runs after the fsync, before the next batch can start. May throw the same errors as a failed write. */
-  readonly onDurable: (items: readonly Item[], mark: Mark) => void;
+  readonly onDurable: (items: readonly Item[], mark: HighWaterPosition) => void;
   readonly onFailure: (error: unknown) => void;
   /** Called when a batch starts to be written. The returned function is called once the batch is durable. */
   readonly onBatch?: ((batch: { readonly items: number; readonly bytes: number }) => () => void) | undefined;
@@ -28,7 +28,7 @@ export interface CommitQueueOptions<Item extends Queued> {
  * The write queue of one database. At most one synced batch is in flight, and it holds a prefix of the queue. Items
  * therefore become durable, and are reported, in the order in which they were pushed.
  */
-export class CommitQueue<Item extends Queued> {
+export class CommitQueue<Item extends QueuedCommit> {
   readonly #options: CommitQueueOptions<Item>;
   readonly #scratch = new Scratch();
   #items: Item[] = [];
@@ -108,7 +108,7 @@ export class CommitQueue<Item extends Queued> {
     return items;
   }
 
-  #completed(items: readonly Item[], mark: Mark): void {
+  #completed(items: readonly Item[], mark: HighWaterPosition): void {
     this.#bytesInBatch = 0;
     this.#inBatch = [];
     this.#options.onDurable(items, mark);

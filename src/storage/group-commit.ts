@@ -20,12 +20,12 @@ import type { MachineState, StateWrite } from '../core/kv/types.ts';
 import type { Clock } from '../base/clock.ts';
 import type { LogWrite, StoredConfiguration } from '../core/ports/storage.ts';
 import { BatchSequence, type RecoveredSequence } from './batch-sequence.ts';
-import { CommitQueue, type Queued } from './commit-queue.ts';
+import { CommitQueue, type QueuedCommit } from './commit-queue.ts';
 import type { Databases, DatabaseName } from './database.ts';
 import type { DestructionWrite } from './destruction.ts';
 import type { Group } from './group.ts';
 import type { EntriesInBatch } from './log/group-log.ts';
-import type { HighWaterMark, Mark } from './high-water.ts';
+import type { HighWaterMark, HighWaterPosition } from './high-water.ts';
 import { indexKeyBytes } from './format/keys.ts';
 import { recordOverheadBytes } from './format/records.ts';
 import type { StagingWrite } from './snapshot/staging-area.ts';
@@ -62,13 +62,13 @@ export interface GroupCommitParts {
 }
 
 type QueuedLogWrite =
-  | (Queued & {
+  | (QueuedCommit & {
       readonly type: 'append';
       readonly group: Group;
       readonly write: LogWrite;
       readonly onDurable: () => void;
     })
-  | (Queued & { readonly type: 'destruction'; readonly write: DestructionWrite; readonly onDurable: () => void });
+  | (QueuedCommit & { readonly type: 'destruction'; readonly write: DestructionWrite; readonly onDurable: () => void });
 
 export class GroupCommit {
   readonly #options: GroupCommitOptions;
@@ -212,7 +212,7 @@ export class GroupCommit {
     this.#state.stop();
   }
 
-  #logDurable(items: readonly QueuedLogWrite[], mark: Mark): void {
+  #logDurable(items: readonly QueuedLogWrite[], mark: HighWaterPosition): void {
     if (!this.#tryStep(() => this.#synced('log', mark))) return;
     for (const item of items) if (item.type === 'append') item.group.log.durable(item.write);
     this.#runningCallbacks = true;
@@ -229,7 +229,7 @@ export class GroupCommit {
     else afterTurn(() => this.flush());
   }
 
-  #synced(database: DatabaseName, mark?: Mark): void {
+  #synced(database: DatabaseName, mark?: HighWaterPosition): void {
     this.#options.onSynced?.(database);
     if (mark !== undefined) this.#options.highWater.write(mark);
   }

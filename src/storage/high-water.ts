@@ -12,7 +12,7 @@ import { crc32 } from 'node:zlib';
 import { readU64, writeU64 } from '../base/bytes.ts';
 import { giveToOwner } from './directory/ownership.ts';
 
-export interface Mark {
+export interface HighWaterPosition {
   /** The batch's number; 0 before the first. */
   readonly sequence: number;
   /** The checksum of the batch's sequence record, which distinguishes batches with the same number. */
@@ -21,8 +21,8 @@ export interface Mark {
 
 export interface HighWaterMark {
   /** The newest valid slot, if any. */
-  read(): Mark | undefined;
-  write(mark: Mark): void;
+  read(): HighWaterPosition | undefined;
+  write(mark: HighWaterPosition): void;
   close(): void;
 }
 
@@ -46,7 +46,7 @@ export function openHighWaterFile(path: string): HighWaterMark {
 }
 
 /** u32 magic, u64 sequence, u32 checksum of the sequence record, u32 CRC-32 of those 16 bytes. */
-export function encodeMark(mark: Mark, slot: Buffer = Buffer.alloc(slotBytes)): Buffer {
+export function encodeMark(mark: HighWaterPosition, slot: Buffer = Buffer.alloc(slotBytes)): Buffer {
   slot.writeUInt32BE(magic, 0);
   writeU64(slot, mark.sequence, 4);
   slot.writeUInt32BE(mark.checksum, 12);
@@ -54,14 +54,17 @@ export function encodeMark(mark: Mark, slot: Buffer = Buffer.alloc(slotBytes)): 
   return slot;
 }
 
-function readSlot(file: number, slot: 0 | 1): Mark | undefined {
+function readSlot(file: number, slot: 0 | 1): HighWaterPosition | undefined {
   const bytes = Buffer.alloc(slotBytes);
   if (fs.readSync(file, bytes, 0, slotBytes, slot * slotDistance) !== slotBytes) return undefined;
   if (bytes.readUInt32BE(0) !== magic || bytes.readUInt32BE(16) !== crc32(bytes.subarray(0, 16))) return undefined;
   return { sequence: readU64(bytes, 4), checksum: bytes.readUInt32BE(12) };
 }
 
-function newer(one: Mark | undefined, other: Mark | undefined): Mark | undefined {
+function newer(
+  one: HighWaterPosition | undefined,
+  other: HighWaterPosition | undefined,
+): HighWaterPosition | undefined {
   if (one === undefined || other === undefined) return one ?? other;
   return one.sequence > other.sequence ? one : other;
 }

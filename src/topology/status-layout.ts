@@ -1,6 +1,6 @@
 /** Reads the input of `survivalOf` from a cluster's status, as any release reports it. */
 import type { Voters } from './group-survival.ts';
-import type { Layout, LayoutNode } from './survival.ts';
+import type { SurvivalLayout, LayoutNode } from './survival.ts';
 
 interface ReportedGroup {
   readonly leader?: string | null;
@@ -21,7 +21,7 @@ interface ReportedCluster {
   readonly metadata?: ReportedGroup | undefined;
 }
 
-export function layoutOf({ nodes, partitions, metadata }: ReportedCluster): Layout {
+export function layoutOf({ nodes, partitions, metadata }: ReportedCluster): SurvivalLayout {
   const members = nodes.filter(({ state }) => state !== 'removed');
   return {
     nodes: members.map(({ nodeId, labels, state }) => {

@@ -1,9 +1,9 @@
 /** Whether a cluster can do without one of its nodes now. */
 import { survives, type Voters } from './group-survival.ts';
-import { describeOutage, type Layout } from './survival.ts';
+import { describeOutage, type SurvivalLayout } from './survival.ts';
 
 /** Why the node must keep running, or undefined. Groups in which it does not vote do not depend on it. */
-export function reasonNotToStop({ partitions, metadata }: Layout, nodeId: string): string | undefined {
+export function reasonNotToStop({ partitions, metadata }: SurvivalLayout, nodeId: string): string | undefined {
   const needsNode = (group: Voters): boolean =>
     allVoters(group).includes(nodeId) && !survives(group, new Set([nodeId]));
   const inPartitions = partitions.filter(needsNode);

@@ -1,7 +1,7 @@
 /** Which failures a cluster survives, that is, after which of them every Raft group still has a quorum. */
 import { spareVoters, survives, type Voters } from './group-survival.ts';
 
-export interface Layout {
+export interface SurvivalLayout {
   /** The members. The `zone` label is the only one that counts. */
   readonly nodes: readonly LayoutNode[];
   readonly partitions: readonly Voters[];
@@ -41,7 +41,7 @@ export interface SurvivalReport extends Survival {
   readonly summary: string;
 }
 
-export function survivalOf(layout: Layout): Survival {
+export function survivalOf(layout: SurvivalLayout): Survival {
   const { nodes, partitions, metadata } = layout;
   const groups = metadata === undefined ? partitions : [...partitions, metadata];
   const names = new Set(nodes.flatMap(({ labels }) => labels['zone'] ?? []));
@@ -54,7 +54,7 @@ export function survivalOf(layout: Layout): Survival {
   return { nodes: Math.max(-1, Math.min(nodes.length, ...groups.map(spareVoters))), zones };
 }
 
-export function reportSurvival(layout: Layout): SurvivalReport {
+export function reportSurvival(layout: SurvivalLayout): SurvivalReport {
   const survival = survivalOf(layout);
   const unknown = survival.zones.length === 0 ? 0 : nodesWithoutZone(layout).length;
   const caveat = unknown === 0 ? '' : `; ${unknown} ${unknown === 1 ? 'node has' : 'nodes have'} no zone`;
@@ -62,12 +62,12 @@ export function reportSurvival(layout: Layout): SurvivalReport {
 }
 
 /** They count as outside every zone, although they may in fact fail with one. */
-export function nodesWithoutZone({ nodes }: Layout): string[] {
+export function nodesWithoutZone({ nodes }: SurvivalLayout): string[] {
   return nodes.filter(({ labels }) => labels['zone'] === undefined).map(({ nodeId }) => nodeId);
 }
 
 /** The groups that have no quorum once these nodes have failed too. */
-export function outageWithout({ partitions, metadata }: Layout, lost: ReadonlySet<string>): Outage {
+export function outageWithout({ partitions, metadata }: SurvivalLayout, lost: ReadonlySet<string>): Outage {
   const stops = (group: Voters): boolean => !survives(group, lost);
   return { partitions: partitions.filter(stops).length, metadata: metadata !== undefined && stops(metadata) };
 }

@@ -1,6 +1,13 @@
 /** Why a cluster would not survive the loss of a zone, and what the operator can do about it. */
 import { minority, spansEnoughHosts } from './hosts.ts';
-import { nameZones, survivalOf, type Layout, type LayoutNode, type Survival, type ZoneSurvival } from './survival.ts';
+import {
+  nameZones,
+  survivalOf,
+  type SurvivalLayout,
+  type LayoutNode,
+  type Survival,
+  type ZoneSurvival,
+} from './survival.ts';
 
 /** Nodes that are all in one zone are not meant to survive its loss, so they get no warning. */
 export function spansZones(nodes: readonly LayoutNode[]): boolean {
@@ -13,7 +20,7 @@ export function criticalZones({ nodes, zones }: Survival): ZoneSurvival[] {
 }
 
 /** For a layout that has critical zones. `factor` is the replication factor, and `willRise` is its `auto` in the status. */
-export function zoneAdvice(layout: Layout, factor: number, willRise = false): string {
+export function zoneAdvice(layout: SurvivalLayout, factor: number, willRise = false): string {
   if (willRise) return 'Data has one copy. With nodes in three zones, the replication factor rises to 3 by itself.';
   if (factor < 3) return 'Data has one copy. With nodes in three zones, run: flotilla replicas 3';
   const staying = layout.nodes.filter(({ isDraining }) => isDraining !== true);
@@ -48,7 +55,7 @@ function canSeparate(nodes: readonly LayoutNode[], factor: number): boolean {
 }
 
 /** Whether some zone would be critical even if every voter were healthy. */
-function hasCrowdedZone({ nodes, partitions, metadata }: Layout): boolean {
+function hasCrowdedZone({ nodes, partitions, metadata }: SurvivalLayout): boolean {
   const healed = {
     nodes,
     partitions: partitions.map(({ voters }) => ({ voters })),

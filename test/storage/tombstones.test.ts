@@ -3,7 +3,7 @@ import { beforeEach, expect, test } from 'vitest';
 import type { ReplicaId } from '../../src/core/raft/types.ts';
 import type { Storage } from '../../src/core/ports/storage.ts';
 import { openNodeStorage } from '../../src/storage/node-storage.ts';
-import type { Mark } from '../../src/storage/high-water.ts';
+import type { HighWaterPosition } from '../../src/storage/high-water.ts';
 import { areaEnd, indexKey, RecordKind, valueKey } from '../../src/storage/format/keys.ts';
 import {
   append,
@@ -28,7 +28,7 @@ import { testConfig } from './config.ts';
 import { TombstoneDatabase } from './tombstone-database.ts';
 
 let databases: { log: TombstoneDatabase; state: TombstoneDatabase };
-let mark: Mark | undefined;
+let mark: HighWaterPosition | undefined;
 let storage: Storage;
 
 async function open(): Promise<Storage> {

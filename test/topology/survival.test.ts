@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import type { Voters } from '../../src/topology/group-survival.ts';
-import { describeSurvival, survivalOf, type Layout } from '../../src/topology/survival.ts';
+import { describeSurvival, survivalOf, type SurvivalLayout } from '../../src/topology/survival.ts';
 
 /** A node's zone is the letter of its name, and `n` stands for none. The first group is the metadata group. */
-function layout(groups: readonly string[], down: readonly string[] = []): Layout {
+function layout(groups: readonly string[], down: readonly string[] = []): SurvivalLayout {
   const [metadata, ...partitions] = groups.map((group): Voters => {
     const voters = group.split(' ');
     return { voters, healthy: voters.filter((nodeId) => !down.includes(nodeId)) };

@@ -2,7 +2,7 @@
 import type { ErrorCode } from '../errors.ts';
 import { stopReservationMs } from '../limits.ts';
 import { count, flag } from '../schema-parts.ts';
-import { inQuery, type Parameter, type ParameterName } from './parameters.ts';
+import { inQuery, type OpenApiParameter, type ParameterName } from './parameters.ts';
 import { jsonBody, type BodyDescription, type OperationDescription, type RouteDescription } from './types.ts';
 
 export const changeRouteDescriptions: readonly RouteDescription[] = [
@@ -240,7 +240,7 @@ function change(
   summary: string,
   more: {
     readonly description: string;
-    readonly of?: ParameterName | Parameter;
+    readonly of?: ParameterName | OpenApiParameter;
     readonly body?: BodyDescription;
     readonly problem?: ErrorCode | readonly ErrorCode[];
   },

@@ -4,7 +4,7 @@ import { eventsDefault, eventsMax } from '../limits.ts';
 import { putOptions, type PutOptionName } from '../put-options.ts';
 import type { JsonSchema } from '../schema-parts.ts';
 
-export interface Parameter {
+export interface OpenApiParameter {
   readonly name: string;
   readonly in: 'path' | 'query' | 'header';
   readonly description: string;
@@ -18,15 +18,15 @@ const text: JsonSchema = { type: 'string' };
 const nonEmptyText: JsonSchema = { type: 'string', minLength: 1 };
 const count: JsonSchema = { type: 'integer', minimum: 0 };
 
-function inPath(name: string, description: string, schema: JsonSchema = nonEmptyText): Parameter {
+function inPath(name: string, description: string, schema: JsonSchema = nonEmptyText): OpenApiParameter {
   return { name, in: 'path', required: true, description, schema };
 }
 
-export function inQuery(name: string, description: string, schema: JsonSchema = text): Parameter {
+export function inQuery(name: string, description: string, schema: JsonSchema = text): OpenApiParameter {
   return { name, in: 'query', description, schema, ...(omittedIfEmpty.has(name) && { allowEmptyValue: true }) };
 }
 
-function inHeader(name: string, description: string, schema: JsonSchema = text): Parameter {
+function inHeader(name: string, description: string, schema: JsonSchema = text): OpenApiParameter {
   return { name, in: 'header', description, schema };
 }
 
@@ -39,7 +39,7 @@ const putParameters = Object.fromEntries(
     const full = excludes === undefined ? description : `${description} Cannot be combined with \`${excludes}\`.`;
     return [name, inQuery(parameter, full, schema.type === 'boolean' ? { ...schema, default: false } : schema)];
   }),
-) as Record<PutOptionName, Parameter>;
+) as Record<PutOptionName, OpenApiParameter>;
 
 export const parameters = {
   key: {
@@ -337,11 +337,11 @@ export const parameters = {
     type: 'string',
     pattern: '^[\\x21-\\x7e]{1,128}$',
   }),
-} as const satisfies Record<string, Parameter>;
+} as const satisfies Record<string, OpenApiParameter>;
 
 export type ParameterName = keyof typeof parameters;
 
-export interface Header {
+export interface OpenApiHeader {
   readonly description: string;
   readonly schema: JsonSchema;
 }
@@ -409,6 +409,6 @@ export const headers = {
   'Retry-After': { description: 'Seconds to wait before retrying.', schema: count },
   'WWW-Authenticate': { description: 'The `Bearer` challenge.', schema: nonEmptyText },
   'X-Request-Id': { description: 'The request id.', schema: nonEmptyText },
-} as const satisfies Record<string, Header>;
+} as const satisfies Record<string, OpenApiHeader>;
 
 export type HeaderName = keyof typeof headers;

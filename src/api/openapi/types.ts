@@ -1,7 +1,7 @@
 /** The types of the route descriptions, from which the OpenAPI document is generated. */
 import type { ErrorCode } from '../errors.ts';
 import type { RequestBodies, SchemaName } from '../schemas.ts';
-import type { HeaderName, Parameter, ParameterName } from './parameters.ts';
+import type { HeaderName, OpenApiParameter, ParameterName } from './parameters.ts';
 
 export type Method = 'get' | 'put' | 'post' | 'delete';
 
@@ -21,7 +21,7 @@ export interface OperationDescription {
   readonly summary: string;
   readonly description?: string;
   /** A name from `parameters.ts`, or a parameter that is described in place. */
-  readonly parameters?: readonly (ParameterName | Parameter)[];
+  readonly parameters?: readonly (ParameterName | OpenApiParameter)[];
   readonly body?: BodyDescription;
   readonly responses: readonly ResponseDescription[];
   /** Its errors, in addition to those that any route can return. */

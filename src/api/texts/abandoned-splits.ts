@@ -1,5 +1,5 @@
 /** Describes an abandoned split in the same words for events, commands and the console. */
-interface Ending {
+interface AbandonedSplitFacts {
   readonly partition: number;
   readonly child: number;
   readonly cause?: string | undefined;
@@ -10,6 +10,6 @@ const endings: Readonly<Record<string, string>> = {
   disk: 'was abandoned, because a node was running out of disk space',
 };
 
-export function describeAbandoned({ partition, child, cause = '' }: Ending): string {
+export function describeAbandoned({ partition, child, cause = '' }: AbandonedSplitFacts): string {
   return `the split of partition ${partition} into ${partition} and ${child} ${endings[cause] ?? 'was abandoned'}`;
 }

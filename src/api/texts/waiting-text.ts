@@ -1,7 +1,7 @@
 /** Describes a cluster change that waits, for the command line and the console. */
 import { nameGroup } from '../../topology/replication.ts';
 
-interface Waiting {
+interface WaitingSubject {
   readonly subject: string;
   readonly partitions: readonly number[];
   readonly detail: string;
@@ -10,7 +10,7 @@ interface Waiting {
 const namedPartitionsMax = 5;
 
 /** For example "the drain of n2 waits in partitions 1, 3 and the metadata group: n4 is low on disk space". */
-export function describeWaiting({ subject, partitions, detail }: Waiting): string {
+export function describeWaiting({ subject, partitions, detail }: WaitingSubject): string {
   return `${subject} waits${partitions.length === 0 ? '' : ` in ${nameGroups(partitions)}`}: ${detail}`;
 }
 

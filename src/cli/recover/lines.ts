@@ -1,5 +1,5 @@
 /** Formats the plan, the result and the data loss of a forced recovery for the terminal. */
-import type { Decision } from '../../server/recovery/decide.ts';
+import type { ClusterRecoveryPlan } from '../../server/recovery/decide.ts';
 import type { SurvivorInventory, SurveyedReplica } from '../../server/recovery/survey.ts';
 import { votersOf, type SurvivingReplica, type RecoveryDecision } from '../../server/recovery/verdicts.ts';
 import { byteCells, groupCell } from '../cluster/lines.ts';
@@ -17,7 +17,7 @@ export function surveyLines({ replicas }: SurvivorInventory): string[] {
   return table([headings.filter((heading) => heading !== 'left'), ...rows]);
 }
 
-export function decisionLines({ verdicts, lost, emptied }: Decision): string[] {
+export function decisionLines({ verdicts, lost, emptied }: ClusterRecoveryPlan): string[] {
   const rows = verdicts.map((verdict) => {
     const best = bestOf(verdict);
     const left = verdict.held.map(({ nodeId }) => nodeId).join(',');
@@ -83,7 +83,7 @@ function summaryLines(verdicts: readonly RecoveryDecision[], lost: readonly stri
 }
 
 /** A recovery that loses one step of a cross-partition transaction leaves it partly applied. */
-export function transactionLines({ verdicts }: Decision): string[] {
+export function transactionLines({ verdicts }: ClusterRecoveryPlan): string[] {
   if (!verdicts.some(({ partition, type }) => partition !== 0 && (type === 'recover' || type === 'empty'))) return [];
   const warning = 'Recent transactions across partitions MAY BE LEFT HALF APPLIED, including acknowledged ones.';
   const rows = verdicts.flatMap((verdict) =>
@@ -102,7 +102,7 @@ export function transactionLines({ verdicts }: Decision): string[] {
 }
 
 /** Warns of the effect on tokens of recovering the metadata group, which is partition 0. */
-export function tokenLines({ verdicts }: Decision): string[] {
+export function tokenLines({ verdicts }: ClusterRecoveryPlan): string[] {
   const { type } = verdicts.find(({ partition }) => partition === 0) ?? {};
   if (type !== 'recover' && type !== 'empty') return [];
   const loss =
@@ -116,7 +116,7 @@ export function tokenLines({ verdicts }: Decision): string[] {
 const replacements =
   'A lost node that runs with an empty directory rejoins by itself. Replace the others with new nodes.';
 
-export function doneLines(decision: Decision, self: string, audit: string): string[] {
+export function doneLines(decision: ClusterRecoveryPlan, self: string, audit: string): string[] {
   const own = decision.beginnings.filter(({ nodeId }) => nodeId === self);
   const others = [...new Set(decision.beginnings.map(({ nodeId }) => nodeId))].filter((nodeId) => nodeId !== self);
   const partitions = own.length === 1 ? '1 partition has' : `${own.length} partitions have`;

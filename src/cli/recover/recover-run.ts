@@ -2,7 +2,7 @@
 import { createReadStream, writeFileSync } from 'node:fs';
 import { createInterface } from 'node:readline/promises';
 import { errorMessage } from '../../base/errors.ts';
-import { decide, type Decision } from '../../server/recovery/decide.ts';
+import { decide, type ClusterRecoveryPlan } from '../../server/recovery/decide.ts';
 import { decodeSurvey, encodeSurvey } from '../../server/recovery/survey-file.ts';
 import type { SurvivorInventory } from '../../server/recovery/survey.ts';
 import { openSurvivor, type Survivor } from '../../server/recovery/survivor.ts';
@@ -78,7 +78,7 @@ async function recover(survivor: Survivor, flags: RecoverFlags, plans: readonly 
   if (decided.beginnings.length > 0) await maybeApply(survivor, flags, decided);
 }
 
-async function maybeApply(survivor: Survivor, flags: RecoverFlags, decision: Decision): Promise<void> {
+async function maybeApply(survivor: Survivor, flags: RecoverFlags, decision: ClusterRecoveryPlan): Promise<void> {
   const { nodeId, clusterName } = survivor.survey;
   if (flags.unsafe !== true) return say(['', 'Nothing was done. To recover, run the command again with --unsafe.']);
   if (decision.emptied.length > 0 && flags.beginEmpty !== true) {

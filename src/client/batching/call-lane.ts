@@ -15,8 +15,8 @@ export class CallLane implements QueueProgress {
   readonly kind: number;
   readonly requestsMax: number;
   /** Calls that a shared request did not settle. Each continues in a request of its own. */
-  readonly retries = new Queue();
-  readonly waiting = new Queue();
+  readonly retries = new PendingCallQueue();
+  readonly waiting = new PendingCallQueue();
   readonly latency = new Latency();
   requestsInFlight = 0;
   /** The calls in shared requests, each counted by its `weight`. */
@@ -79,7 +79,7 @@ export class CallLane implements QueueProgress {
 }
 
 /** First in, first out. Skips calls that ended while they waited. */
-class Queue {
+class PendingCallQueue {
   #calls: Pending[] = [];
   #next = 0;
 

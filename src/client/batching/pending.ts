@@ -12,11 +12,11 @@ import type { TxnResult } from '../options.ts';
 import type { Latency } from '../calls/latency.ts';
 import { labelledError, type RetryPolicy } from '../calls/outcome.ts';
 import type { WriteSettings } from '../keys/sender.ts';
-import type { Success } from '../keys/single.ts';
+import type { OperationSuccess } from '../keys/single.ts';
 import type { PreparedTransaction } from '../keys/txn.ts';
 
 export type SharedCall = KeyOperation | PreparedTransaction;
-export type SharedResult = Success | TxnResult;
+export type SharedResult = OperationSuccess | TxnResult;
 
 /** The state of a queue that determines the deadlines and errors of its calls. */
 export interface QueueProgress {

@@ -10,7 +10,7 @@ import { changesState } from './outcome.ts';
 import { StalledKeys } from './stalled-keys.ts';
 import type { WaitLimits } from '../http/wait-queue.ts';
 
-interface EndedAttempt {
+interface EndedHttpAttempt {
   readonly response: NodeResponse | HttpFailure;
   /** The response ends the call. */
   readonly isServed: boolean;
@@ -65,7 +65,7 @@ export class AdmissionControl {
   }
 
   /** Adjusts the flow's window after an attempt, and releases the attempt's place in the flow. */
-  end(flow: Flow, { target, call }: CallState, { response, isServed, sentAtMs }: EndedAttempt): void {
+  end(flow: Flow, { target, call }: CallState, { response, isServed, sentAtMs }: EndedHttpAttempt): void {
     if (response.type === 'failure' ? response.timedOut : response.status === 429) flow.congested();
     if (response.type === 'answer' && isServed) {
       flow.served(call, { bytes: response.body.length, tookMs: performance.now() - sentAtMs });

@@ -15,7 +15,7 @@ import { closedRefusal } from './responses.ts';
  */
 export type CallKind = 'write' | 'compound' | 'compoundWrite' | 'cleanup' | 'wait' | 'untracked';
 
-type Method = (this: object, ...parameters: unknown[]) => Promise<unknown>;
+type AsyncMethod = (this: object, ...parameters: unknown[]) => Promise<unknown>;
 
 const owners = new WeakMap<object, OpenCalls>();
 
@@ -81,7 +81,7 @@ export class OpenCalls {
     };
   }
 
-  run(kind: CallKind | undefined, method: Method, instance: object, parameters: unknown[]): Promise<unknown> {
+  run(kind: CallKind | undefined, method: AsyncMethod, instance: object, parameters: unknown[]): Promise<unknown> {
     if (kind === 'compound' || kind === 'compoundWrite') {
       return this.#runCompound(kind === 'compound' ? undefined : 'write', () => method.apply(instance, parameters));
     }
@@ -122,7 +122,7 @@ export class OpenCalls {
     return this.#maybeEndWait !== undefined && (this.#compounds === 0 || this.#isDrained);
   }
 
-  async #runWrite(method: Method, instance: object, parameters: unknown[]): Promise<unknown> {
+  async #runWrite(method: AsyncMethod, instance: object, parameters: unknown[]): Promise<unknown> {
     this.beginWrite();
     try {
       return await method.apply(instance, parameters);
@@ -164,8 +164,8 @@ export function trackMethods<Instance extends object>(
   for (const [name, { value }] of Object.entries(Object.getOwnPropertyDescriptors<object>(prototype))) {
     const kind = kinds[name as keyof Instance];
     if (typeof value !== 'function' || name === 'constructor' || kind === 'untracked') continue;
-    const method = value as Method;
-    const tracked: Method = function (...parameters) {
+    const method = value as AsyncMethod;
+    const tracked: AsyncMethod = function (...parameters) {
       return owners.get(this)?.run(kind, method, this, parameters) ?? method.apply(this, parameters);
     };
     Object.defineProperty(prototype, name, { value: Object.defineProperty(tracked, 'name', { value: name }) });

@@ -13,7 +13,7 @@ import { jsonOf } from './responses.ts';
 import type { Caller } from './caller.ts';
 import { clientLimits } from '../limits.ts';
 
-export interface Ticket {
+export interface IdempotencyTicket {
   readonly key: string;
   /** Acknowledges the request. Call it at most once, when no retry can follow. */
   readonly release: () => void;
@@ -56,12 +56,12 @@ export class Sessions {
     return (this.#opening = this.#open().finally(() => (this.#opening = undefined)));
   }
 
-  take(): Ticket {
+  take(): IdempotencyTicket {
     return this.isOpen ? this.takeRetrySlot(undefined) : { key: randomUUID(), release: () => undefined };
   }
 
   /** Always a session's key, which a shared request needs. The caller has just seen that the session is open. */
-  takeRetrySlot(partition: number | undefined): Ticket {
+  takeRetrySlot(partition: number | undefined): IdempotencyTicket {
     const issued = this.#issued;
     if (issued === undefined) throw new Error('no session is open');
     const pool = issued.pools.get(partition) ?? [];

@@ -32,7 +32,7 @@ export interface CallTrace {
   readonly durationMs: number;
 }
 
-type Method = (this: unknown, ...parameters: unknown[]) => unknown;
+type TracedMethod = (this: unknown, ...parameters: unknown[]) => unknown;
 
 const starts = channel('flotilla:call:start');
 const calls = channel('flotilla:call');
@@ -92,8 +92,8 @@ export function traceMethods<Instance extends object>(
 ): void {
   for (const [name, { value }] of Object.entries(Object.getOwnPropertyDescriptors<object>(prototype))) {
     if (typeof value !== 'function' || name === 'constructor' || untraced.includes(name as keyof Instance)) continue;
-    const method = value as Method;
-    const traced: Method = function (...parameters) {
+    const method = value as TracedMethod;
+    const traced: TracedMethod = function (...parameters) {
       const hasSubscribers = calls.hasSubscribers || starts.hasSubscribers;
       if (!hasSubscribers || current !== undefined) return method.apply(this, parameters);
       return runTraced(new Trace(prefix + name), () => method.apply(this, parameters.map(outsideTrace)));
@@ -105,7 +105,7 @@ export function traceMethods<Instance extends object>(
 /** The calls that an application's function makes are its own. */
 function outsideTrace(parameter: unknown): unknown {
   if (typeof parameter !== 'function') return parameter;
-  return (...parameters: unknown[]) => within(undefined, () => (parameter as Method)(...parameters));
+  return (...parameters: unknown[]) => within(undefined, () => (parameter as TracedMethod)(...parameters));
 }
 
 function within<Result>(trace: Trace | undefined, run: () => Result): Result {

@@ -1,14 +1,14 @@
 /** Limits the requests in flight to each node. A request gets its timeout and headers only after it has waited here. */
 import { WaitQueue, type WaitLimits } from './wait-queue.ts';
 
-interface Pool {
+interface ConnectionPermits {
   taken: number;
   readonly waiting: WaitQueue<true>;
 }
 
 export class ConnectionLimiter {
   readonly perNode: number;
-  readonly #pools = new Map<string, Pool>();
+  readonly #pools = new Map<string, ConnectionPermits>();
 
   constructor(perNode: number) {
     this.perNode = perNode;
@@ -44,7 +44,7 @@ export class ConnectionLimiter {
     for (const { waiting } of this.#pools.values()) waiting.clear();
   }
 
-  #poolOf(node: string): Pool {
+  #poolOf(node: string): ConnectionPermits {
     const known = this.#pools.get(node);
     if (known !== undefined) return known;
     const pool = { taken: 0, waiting: new WaitQueue<true>() };

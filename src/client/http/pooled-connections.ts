@@ -20,7 +20,7 @@ const idleConnectionsMax = 256;
  * Lasts while at least one connection to an address is open. If the server closes each one after its first response, as
  * some proxies do, their end is no sign of a restart, and the session outlasts them.
  */
-export interface Session {
+export interface ConnectionSession {
   hasKeptConnection: boolean;
   /** The address has passed the identity check of `ClusterPin`. */
   verified: boolean;
@@ -38,14 +38,14 @@ export interface Receiver {
 }
 
 /** The connections to one node. */
-interface Pool {
+interface NodeConnectionPool {
   readonly address: Address;
   readonly open: Set<PooledConnection>;
   /** The most recently used is last and is reused first, so that the others stay idle and the node closes them. */
   readonly idle: PooledConnection[];
   /** The same for requests that a node serves faster on a connection that has carried nothing else. */
   readonly idleOnFastPath: PooledConnection[];
-  session: Session | undefined;
+  session: ConnectionSession | undefined;
   /** Lets the next connection skip most of the TLS handshake. */
   tlsSession: Buffer | undefined;
   /** The IP address of the latest response. */
@@ -54,13 +54,13 @@ interface Pool {
 
 export class PooledConnections {
   readonly #dial: Dial;
-  readonly #pools = new Map<string, Pool>();
+  readonly #pools = new Map<string, NodeConnectionPool>();
 
   constructor(dial: Dial) {
     this.#dial = dial;
   }
 
-  sessionWith(node: string): Session | undefined {
+  sessionWith(node: string): ConnectionSession | undefined {
     return this.#pools.get(node)?.session;
   }
 
@@ -110,12 +110,12 @@ export class PooledConnection implements Carrier {
   usedAtMs = performance.now();
   /** Undefined while the connection is idle. */
   receiver: Receiver | undefined;
-  readonly #pool: Pool;
+  readonly #pool: NodeConnectionPool;
   readonly #idle: PooledConnection[];
-  readonly #session: Session;
+  readonly #session: ConnectionSession;
   #isLeft = false;
 
-  constructor(pool: Pool, idle: PooledConnection[], dial: Dial) {
+  constructor(pool: NodeConnectionPool, idle: PooledConnection[], dial: Dial) {
     this.address = pool.address;
     this.host = pool.address.host;
     this.#pool = pool;

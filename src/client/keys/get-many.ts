@@ -10,7 +10,7 @@ import { KeySpace } from './key-space.ts';
 import type { Entry, GetManyOptions, GetOptions, Key, TxnResult } from '../options.ts';
 import { prepareTransaction, type PreparedTransaction } from './txn.ts';
 
-type Entries = (Entry | undefined)[];
+type GetManyEntries = (Entry | undefined)[];
 
 /** The part of `Operations` that reads. */
 export interface KeyReader {
@@ -31,7 +31,7 @@ export async function getMany(
   keys: readonly Key[],
   options: GetManyOptions,
   limits: CallLimits,
-): Promise<Entries> {
+): Promise<GetManyEntries> {
   const isStale = options.consistency === 'stale' || (options.maxStalenessMs ?? options.fallback) !== undefined;
   const { atomic = !isStale } = options;
   if (atomic && isStale) {
@@ -52,7 +52,7 @@ async function readEach(
   keys: readonly Key[],
   options: GetOptions,
   limits: CallLimits,
-): Promise<Entries> {
+): Promise<GetManyEntries> {
   const entries = Array.from<Entry | undefined>({ length: keys.length });
   let next = 0;
   const read = async (): Promise<void> => {
@@ -73,7 +73,7 @@ async function maybeReadAtOnce(
   reader: KeyReader,
   keys: readonly Key[],
   limits: CallLimits,
-): Promise<Entries | undefined> {
+): Promise<GetManyEntries | undefined> {
   if (keys.length === 0) return [];
   if (keys.length > operationsMax) return undefined;
   const gets = prepareTransaction({ then: keys.map((key) => ({ op: 'get', key })) }, KeySpace.root);
@@ -95,7 +95,7 @@ async function maybeReadAtOnce(
  * Safety: an ETag never recurs, so a key that has the same one before and after that moment had it at that moment. An
  * absent key has no ETag, and may have come and gone between two reads. It is therefore always in the atomic read.
  */
-async function readTwice(reader: KeyReader, keys: readonly Key[], limits: CallLimits): Promise<Entries> {
+async function readTwice(reader: KeyReader, keys: readonly Key[], limits: CallLimits): Promise<GetManyEntries> {
   const keysAt = (positions: readonly number[]): Key[] => positions.map((at) => keys[at] as Key);
   const entries = await readEach(reader, keys, {}, limits);
   const unsteady = [...keys.keys()].filter((at) => entries[at] === undefined);

@@ -15,7 +15,7 @@ import type {
 } from '../options.ts';
 import { ownBytes } from '../calls/request-parts.ts';
 
-interface Write {
+interface ConditionalWrite {
   readonly key: Key;
   readonly ifMatch?: string | undefined;
   readonly ifNoneMatch?: string | undefined;
@@ -26,29 +26,29 @@ type Ttl = number | string;
 /** The options of `set` that say how the value is stored. */
 type Storing = { readonly [Name in Exclude<keyof SetOptions, keyof WriteOptions>]?: SetOptions[Name] | undefined };
 
-export interface Put extends Write, Storing {
+export interface KeyPut extends ConditionalWrite, Storing {
   readonly op: 'put';
   readonly value: Value;
   readonly lease?: string | undefined;
 }
 
-interface Delete extends Write {
+interface Delete extends ConditionalWrite {
   readonly op: 'delete';
 }
 
-interface Increment extends Write {
+interface KeyIncrement extends ConditionalWrite {
   readonly op: 'increment';
   readonly by?: number | bigint | undefined;
   readonly ttl?: Ttl | undefined;
   readonly keepLease?: boolean | undefined;
 }
 
-interface Touch extends Write {
+interface Touch extends ConditionalWrite {
   readonly op: 'touch';
   readonly ttl: Ttl;
 }
 
-export type KeyOperation = { readonly op: 'get'; readonly key: Key } | Put | Delete | Increment | Touch;
+export type KeyOperation = { readonly op: 'get'; readonly key: Key } | KeyPut | Delete | KeyIncrement | Touch;
 
 /** Checks the operations of a batch or of a transaction's branch. Throws a FlotillaError (`invalid_argument`). */
 export function checkedOperations(
@@ -80,7 +80,7 @@ function keyOperationOf(operation: BatchOperation, keys: KeySpace): KeyOperation
   }
 }
 
-export function putOf(key: Key, value: Value, options: SetOptions, contentType = options.contentType): Put {
+export function putOf(key: Key, value: Value, options: SetOptions, contentType = options.contentType): KeyPut {
   if (!isBytes(value)) {
     throw invalidArgument(
       'The value must be a string or a Uint8Array. Store any other with setJson, or remove the key with delete.',
@@ -101,7 +101,7 @@ export function deleteOf(key: Key, options: Conditions): Delete {
   return { op: 'delete', key, ifMatch: match(options), ifNoneMatch: noneMatch(options) };
 }
 
-export function incrementOf(key: Key, options: IncrementOptions): Increment {
+export function incrementOf(key: Key, options: IncrementOptions): KeyIncrement {
   const { by = 1, ttl, keepLease } = options;
   return { op: 'increment', key, by, ttl, keepLease, ifMatch: match(options), ifNoneMatch: noneMatch(options) };
 }

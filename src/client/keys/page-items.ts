@@ -8,7 +8,7 @@ import { FlotillaError } from '../flotilla-error.ts';
 import type { ScanEntry, ScanFolder, ScanKey, ScanOptions } from '../options.ts';
 import { contentOf, keyOf, withJson } from './values.ts';
 
-type Shape = Pick<ScanOptions, 'reverse' | 'metadata'> & { readonly keysOnly?: boolean };
+type PageShape = Pick<ScanOptions, 'reverse' | 'metadata'> & { readonly keysOnly?: boolean };
 
 export type ScanItem = ScanKey | ScanEntry | ScanFolder;
 
@@ -23,7 +23,7 @@ export interface ReceivedPage {
   readonly bytes: number;
 }
 
-export function decodePage(response: CallResult, shape: Shape): ReceivedPage {
+export function decodePage(response: CallResult, shape: PageShape): ReceivedPage {
   const isBinary = response.headers['content-type']?.startsWith(binaryPageType) === true;
   const page = isBinary ? decodeBinaryPage(response.body) : undefined;
   if (page === undefined) throw unexpectedPage('The page is malformed. Check whether a proxy is modifying responses.');
@@ -45,7 +45,7 @@ export function unexpectedPage(detail: string): FlotillaError {
 function withFolders(
   entries: ScanItem[],
   prefixes: NonNullable<BinaryPage['fields']['prefixes']>,
-  { reverse = false }: Shape,
+  { reverse = false }: PageShape,
 ): ScanItem[] {
   const folders = prefixes.map(({ prefix, prefixBase64 = '' }): ScanFolder => {
     return withJson({ ...keyOf(prefix === undefined ? { keyBase64: prefixBase64 } : { key: prefix }), folder: true });
@@ -57,7 +57,7 @@ function withFolders(
 }
 
 /** Keys and values are copied, so that an entry does not keep its whole page in memory. */
-function entryOf(item: BinaryItem, { keysOnly = false, metadata = false }: Shape): ScanKey | ScanEntry {
+function entryOf(item: BinaryItem, { keysOnly = false, metadata = false }: PageShape): ScanKey | ScanEntry {
   const { revision, contentType, ttlMs, leased } = item;
   const keyText = item.key.toString();
   // Decoding replaces every invalid sequence with this character.

@@ -6,7 +6,7 @@ import type { KeyOperation } from './key-operation.ts';
 import type { BatchResult, TxnResult } from '../options.ts';
 import { runBatch } from './run-batch.ts';
 import type { Sessions } from '../calls/sessions.ts';
-import { sendSingle, type Success } from './single.ts';
+import { sendSingle, type OperationSuccess } from './single.ts';
 import { sendTransaction, type PreparedTransaction } from './txn.ts';
 
 export interface WriteSettings extends CallLimits {
@@ -25,7 +25,7 @@ export class Sender {
     this.#sessions = sessions;
   }
 
-  single(operation: KeyOperation, settings: WriteSettings): Promise<Success> {
+  single(operation: KeyOperation, settings: WriteSettings): Promise<OperationSuccess> {
     if (operation.op === 'get') return sendSingle(this.#caller, operation, limitsOf(settings));
     return this.once(settings, (policy) => sendSingle(this.#caller, operation, policy));
   }

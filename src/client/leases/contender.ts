@@ -16,7 +16,7 @@ import type { LockName } from './lock-names.ts';
 import type { LockOptions } from '../options/leases.ts';
 import { Parking } from './parking.ts';
 import { change } from './requests.ts';
-import type { Ticket } from './waiting-lines.ts';
+import type { ContenderTicket } from './waiting-lines.ts';
 
 export interface Grant {
   readonly token: number;
@@ -24,7 +24,7 @@ export interface Grant {
 }
 
 interface Wait {
-  readonly ticket: Ticket;
+  readonly ticket: ContenderTicket;
   readonly untilMs: number;
   /** Lets the next contender start. */
   readonly onStarted: () => void;
@@ -169,7 +169,7 @@ export class Contender {
     }
   }
 
-  #isCrowded(ticket: Ticket): boolean {
+  #isCrowded(ticket: ContenderTicket): boolean {
     const { openRequests, joins } = this.#connection.waitingLines;
     if (this.hasUnconfirmedLease && !ticket.isAlone) return openRequests >= leaseLimits.openRequestsWithSpareMax;
     return openRequests >= leaseLimits.openRequestsMax || joins.hasWaiting(this.name.path);

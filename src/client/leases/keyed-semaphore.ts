@@ -3,7 +3,7 @@ import { performance } from 'node:perf_hooks';
 import { clearTimeout, setTimeout } from '../../base/real-timers.ts';
 import { onAbort } from '../abort.ts';
 
-interface Pool {
+interface KeyPermits {
   used: number;
   readonly waiting: Set<() => void>;
 }
@@ -12,7 +12,7 @@ const timerMsMax = 2 ** 31 - 1;
 
 export class KeyedSemaphore {
   readonly #perName: number;
-  readonly #pools = new Map<string, Pool>();
+  readonly #pools = new Map<string, KeyPermits>();
 
   constructor(perName: number) {
     this.#perName = perName;
@@ -52,7 +52,7 @@ export class KeyedSemaphore {
   }
 }
 
-function admitNext(pool: Pool): void {
+function admitNext(pool: KeyPermits): void {
   const [wake] = pool.waiting;
   if (wake === undefined) return;
   pool.waiting.delete(wake);

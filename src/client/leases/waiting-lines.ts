@@ -7,15 +7,15 @@
 import { leaseLimits } from './limits.ts';
 import { pause, KeyedSemaphore } from './keyed-semaphore.ts';
 
-interface Place {
+interface LinePosition {
   readonly revision: number;
   wake: (() => void) | undefined;
 }
 
-interface Line {
+interface ContenderLine {
   contenders: number;
   /** The places that are known, by ascending revision. */
-  readonly places: Place[];
+  readonly places: LinePosition[];
 }
 
 export class WaitingLines {
@@ -25,26 +25,26 @@ export class WaitingLines {
   readonly starts = new KeyedSemaphore(leaseLimits.concurrentStartsMax);
   /** By lock, for requests that only join the queue. The waiters of a stuck lock must not use up the connections. */
   readonly joins = new KeyedSemaphore(leaseLimits.concurrentJoinsMax);
-  readonly #lines = new Map<string, Line>();
+  readonly #lines = new Map<string, ContenderLine>();
 
   /** Call `leave` on the ticket when the wait ends. */
-  enter(lock: string): Ticket {
+  enter(lock: string): ContenderTicket {
     const line = this.#lines.get(lock) ?? { contenders: 0, places: [] };
     this.#lines.set(lock, line);
     line.contenders += 1;
-    return new Ticket(line, () => {
+    return new ContenderTicket(line, () => {
       line.contenders -= 1;
       if (line.contenders === 0) this.#lines.delete(lock);
     });
   }
 }
 
-export class Ticket {
-  readonly #line: Line;
+export class ContenderTicket {
+  readonly #line: ContenderLine;
   #onLeave: (() => void) | undefined;
-  #place: Place | undefined;
+  #place: LinePosition | undefined;
 
-  constructor(line: Line, onLeave: () => void) {
+  constructor(line: ContenderLine, onLeave: () => void) {
     this.#line = line;
     this.#onLeave = onLeave;
   }

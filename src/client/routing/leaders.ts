@@ -14,7 +14,7 @@ export interface LeaderHint {
   readonly term: number;
 }
 
-interface Range {
+interface RoutedRange {
   readonly from: number;
   readonly partition: number;
 }
@@ -23,7 +23,7 @@ const spreadGuessMax = 16;
 
 export class Leaders {
   /** Sorted by `from`. Empty until the map is loaded. */
-  #ranges: readonly Range[] = [];
+  #ranges: readonly RoutedRange[] = [];
   readonly #hints = new Map<number, LeaderHint>();
   #voters: ReadonlyMap<number, readonly string[]> = new Map();
   #nodeUrls: ReadonlyMap<string, string> = new Map();
@@ -44,7 +44,7 @@ export class Leaders {
     let [low, high] = [0, this.#ranges.length - 1];
     while (low < high) {
       const middle = (low + high + 1) >>> 1;
-      if ((this.#ranges[middle] as Range).from <= hash) low = middle;
+      if ((this.#ranges[middle] as RoutedRange).from <= hash) low = middle;
       else high = middle - 1;
     }
     return this.#ranges[low]?.partition;

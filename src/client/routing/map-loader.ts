@@ -10,7 +10,7 @@ import type { NodeStatus, PartitionStatus } from '../options.ts';
 import type { TokenGuard } from '../http/token-guard.ts';
 import { waitLimitsOf } from '../http/wait-queue.ts';
 
-interface Parts {
+interface MapLoaderParts {
   readonly exchanger: HttpExchanger;
   readonly pin: ClusterPin;
   readonly guard: TokenGuard;
@@ -28,11 +28,11 @@ const refreshRetryMs = 10_000;
 export class MapLoader {
   /** Replaced by each load that succeeds. */
   members: { readonly digest: string | undefined } | undefined;
-  readonly #parts: Parts;
+  readonly #parts: MapLoaderParts;
   #beganAtMs = -Infinity;
   #loading: Promise<void> | undefined;
 
-  constructor(parts: Parts) {
+  constructor(parts: MapLoaderParts) {
     this.#parts = parts;
   }
 

@@ -28,7 +28,7 @@ export interface Target {
   readonly leaderless?: true;
 }
 
-interface Parts {
+interface RoutingParts {
   readonly exchanger: HttpExchanger;
   readonly pin: ClusterPin;
   readonly guard: TokenGuard;
@@ -48,11 +48,11 @@ export class Routing {
   readonly leaders = new Leaders();
   readonly loader: MapLoader;
   readonly prober: Prober;
-  readonly #parts: Parts;
+  readonly #parts: RoutingParts;
   readonly #memberChecks: MemberChecks;
   #unconfirmedCallsLeft = unconfirmedCallsBeforeMap;
 
-  constructor(parts: Parts) {
+  constructor(parts: RoutingParts) {
     this.#parts = parts;
     this.loader = new MapLoader({ ...parts, leaders: this.leaders, nowMs: () => performance.now() });
     this.prober = new Prober({ ...parts, loader: this.loader });

@@ -22,7 +22,7 @@ import { IncludedCalls } from './included-calls.ts';
 import { bytesNamed, nameOf, rangeName, storedName } from './key-names.ts';
 import { afterMicrotasks, ReadsInFlight } from './reads-in-flight.ts';
 import { TransactionScans, type ScannedRange } from './range-reads.ts';
-import { tooManyKeys, WriteBuffer, type Write } from './write-buffer.ts';
+import { tooManyKeys, WriteBuffer, type BufferedTxWrite } from './write-buffer.ts';
 
 /** The ETag of each key that was read, by name, or null if it was absent. */
 export type Versions = ReadonlyMap<string, string | null>;
@@ -30,7 +30,7 @@ export type Versions = ReadonlyMap<string, string | null>;
 export interface EndedAttempt {
   readonly versions: Versions;
   readonly scans: readonly ScannedRange[];
-  readonly writes: readonly Write[];
+  readonly writes: readonly BufferedTxWrite[];
 }
 
 export class TransactionAttempt implements Tx {

@@ -5,7 +5,7 @@ import { onAbort } from '../abort.ts';
 import type { CallLimits } from '../calls/caller.ts';
 import { FlotillaError } from '../flotilla-error.ts';
 import { isRangeName, quoteName } from './key-names.ts';
-import type { KeyTurns, Ticket } from './key-turns.ts';
+import type { KeyTurns, KeyTurnTicket } from './key-turns.ts';
 import { clientLimits } from '../limits.ts';
 
 export interface ConflictRetriesOptions {
@@ -58,7 +58,7 @@ export class ConflictRetries {
 
   // The current attempt.
   #attemptAtMs = performance.now();
-  #ticket: Ticket | undefined;
+  #ticket: KeyTurnTicket | undefined;
   #waiting: Promise<void> | undefined;
   #isRunning = false;
   #reading = 0;
@@ -202,7 +202,7 @@ export class ConflictRetries {
     this.#attemptAtMs = performance.now();
   }
 
-  #join(names: readonly string[], isRetry: boolean, wake: () => void): Ticket {
+  #join(names: readonly string[], isRetry: boolean, wake: () => void): KeyTurnTicket {
     return this.#options.keyTurns.join({
       names,
       isRetry,

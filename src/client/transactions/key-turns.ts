@@ -20,17 +20,17 @@ export interface TicketRequest {
   readonly wake: () => void;
 }
 
-export interface Ticket extends TicketRequest {
-  readonly queues: readonly Queue[];
+export interface KeyTurnTicket extends TicketRequest {
+  readonly queues: readonly TicketQueue[];
   state: 'waiting' | 'holding' | 'ended';
   timer?: NodeJS.Timeout;
 }
 
 /** It exists only while it has tickets. */
-interface Queue {
+interface TicketQueue {
   readonly name: string;
   /** In order of arrival. */
-  readonly tickets: Set<Ticket>;
+  readonly tickets: Set<KeyTurnTicket>;
   /** How long the last attempt took. */
   attemptMs: number;
   succeededAtMs: number;
@@ -52,7 +52,7 @@ const turnMsMin = 100;
 const byOwner = new WeakMap<object, KeyTurns>();
 
 export class KeyTurns {
-  readonly #queues = new Map<string, Queue>();
+  readonly #queues = new Map<string, TicketQueue>();
 
   /** The turns of the calls that share `owner`: a store, its namespaces and its locks. */
   static of(owner: object): KeyTurns {
@@ -71,20 +71,20 @@ export class KeyTurns {
     return first !== undefined && !(first.state === 'holding' && first.isInFunction());
   }
 
-  join(request: TicketRequest): Ticket {
+  join(request: TicketRequest): KeyTurnTicket {
     const queues = request.names.map((name) => this.#queueOf(name));
-    const ticket: Ticket = { ...request, queues, state: 'waiting' };
+    const ticket: KeyTurnTicket = { ...request, queues, state: 'waiting' };
     for (const { tickets } of queues) tickets.add(ticket);
     this.#maybeGrant(ticket);
     return ticket;
   }
 
-  leave(ticket: Ticket): void {
+  leave(ticket: KeyTurnTicket): void {
     if (ticket.state !== 'ended') this.#end([ticket]);
   }
 
   /** Ends a turn. On keys that it only read, releases all first attempts, or readers would keep the queue alive. */
-  finish(ticket: Ticket, { tookMs, written, succeeded }: FinishedAttempt): void {
+  finish(ticket: KeyTurnTicket, { tookMs, written, succeeded }: FinishedAttempt): void {
     if (ticket.state !== 'holding') return this.leave(ticket);
     for (const queue of ticket.queues) {
       queue.attemptMs = tookMs;
@@ -101,12 +101,12 @@ export class KeyTurns {
    * The holder has lost to another client, and keeps the turn while it backs off. The store then competes as one
    * caller, however many it has. Returns the number of consecutive losses.
    */
-  lose(ticket: Ticket): number {
+  lose(ticket: KeyTurnTicket): number {
     clearTimeout(ticket.timer);
     return Math.min(...ticket.queues.map((queue) => (queue.losses += 1)));
   }
 
-  #queueOf(name: string): Queue {
+  #queueOf(name: string): TicketQueue {
     const queue = this.#queues.get(name) ?? {
       name,
       tickets: new Set(),
@@ -118,7 +118,7 @@ export class KeyTurns {
     return queue;
   }
 
-  #maybeGrant(ticket: Ticket | undefined): void {
+  #maybeGrant(ticket: KeyTurnTicket | undefined): void {
     if (ticket?.state !== 'waiting' || !ticket.queues.every((queue) => firstOf(queue) === ticket)) return;
     ticket.state = 'holding';
     ticket.timer = setTimeout(
@@ -128,7 +128,7 @@ export class KeyTurns {
     ticket.wake();
   }
 
-  #end(ended: readonly Ticket[]): void {
+  #end(ended: readonly KeyTurnTicket[]): void {
     const queues = new Set(ended.flatMap((ticket) => ticket.queues));
     for (const ticket of ended) {
       if (ticket.state === 'waiting') ticket.wake();
@@ -144,7 +144,7 @@ export class KeyTurns {
 }
 
 /** A first attempt may be about to read a key that stays locked, so its turn is only a few times the last attempt. */
-function turnMsOf({ isRetry, queues }: Ticket): number {
+function turnMsOf({ isRetry, queues }: KeyTurnTicket): number {
   if (isRetry) return turnMsMax;
   return Math.min(turnMsMax, Math.max(turnMsMin, ...queues.map(({ attemptMs }) => 4 * attemptMs)));
 }
@@ -153,14 +153,14 @@ function turnMsOf({ isRetry, queues }: Ticket): number {
  * A turn that takes too long lets everything behind it run, except the calls that have already lost on a range. Their
  * scans cost so much more than gets that they would make the next turn too long as well.
  */
-function skipsSlowTurn({ isRetry, names }: Ticket): boolean {
+function skipsSlowTurn({ isRetry, names }: KeyTurnTicket): boolean {
   return !isRetry || !names.some(isRangeName);
 }
 
-function firstOf(queue: Queue | undefined): Ticket | undefined {
+function firstOf(queue: TicketQueue | undefined): KeyTurnTicket | undefined {
   return queue?.tickets.values().next().value;
 }
 
-function ticketsOf(queues: readonly Queue[]): Ticket[] {
+function ticketsOf(queues: readonly TicketQueue[]): KeyTurnTicket[] {
   return [...new Set(queues.flatMap(({ tickets }) => [...tickets]))];
 }

@@ -15,7 +15,7 @@ import { contains, type KeyRange } from '../keys/key-range.ts';
 import type { KeySpace } from '../keys/key-space.ts';
 import { bytesNamed, nameOf, rangeName, storedName } from './key-names.ts';
 import { KeyTurns } from './key-turns.ts';
-import type { Write } from './write-buffer.ts';
+import type { BufferedTxWrite } from './write-buffer.ts';
 import { ownFunctionMark, type CommitGuard } from '../library-hooks.ts';
 import type { CallOptions, Transaction, TransactionFunction, TxnOperation, TxnResult } from '../options.ts';
 
@@ -99,10 +99,10 @@ async function attemptUntilDone<Result>(
 }
 
 /** A buffered write has undefined for the options that it lacks, and `txn` refuses some options that are undefined. */
-function asOperation(write: Write): TxnOperation {
+function asOperation(write: BufferedTxWrite): TxnOperation {
   const operation: Record<string, unknown> = {};
   for (const name in write) {
-    const value = write[name as keyof Write];
+    const value = write[name as keyof BufferedTxWrite];
     if (value !== undefined) operation[name] = value;
   }
   return operation as TxnOperation;

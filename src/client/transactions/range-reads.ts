@@ -25,7 +25,7 @@ import { clientLimits } from '../limits.ts';
 import type { ScanEntry, ScanKey } from '../options.ts';
 import { bytesNamed, nameOf } from './key-names.ts';
 import { narrowMark } from './narrow-mark.ts';
-import type { Write, WriteBuffer } from './write-buffer.ts';
+import type { BufferedTxWrite, WriteBuffer } from './write-buffer.ts';
 
 export interface RangeSource {
   readonly keys: KeySpace;
@@ -156,7 +156,7 @@ export class TransactionScans {
     return (await this.scan(inside).next()).done === true ? undefined : stored;
   }
 
-  #writesIn(range: Listing): Write[] {
+  #writesIn(range: Listing): BufferedTxWrite[] {
     return [...this.#source.buffer.writes.values()].filter(({ key }) => contains(range, key as Buffer));
   }
 

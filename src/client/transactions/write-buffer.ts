@@ -9,12 +9,12 @@ import { operationsMax } from '../../api/limits.ts';
 import { parseTtl } from '../../api/ttl.ts';
 import { bytesOf, ttlText } from '../calls/request-parts.ts';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
-import type { KeyOperation, Put } from '../keys/key-operation.ts';
+import type { KeyOperation, KeyPut } from '../keys/key-operation.ts';
 import type { ScanMetadata } from '../options.ts';
 import { nameOf } from './key-names.ts';
 
-export type Write = Extract<KeyOperation, { op: 'put' | 'delete' | 'increment' }>;
-type Increment = Extract<Write, { op: 'increment' }>;
+export type BufferedTxWrite = Extract<KeyOperation, { op: 'put' | 'delete' | 'increment' }>;
+type BufferedIncrement = Extract<BufferedTxWrite, { op: 'increment' }>;
 
 /** An existing key, as a get or scan shows it. */
 export interface KeyState extends ScanMetadata {
@@ -31,18 +31,18 @@ const defaultContentTypes = /^(?:application\/(?:octet-stream|x-www-form-urlenco
 
 export class WriteBuffer {
   /** By the key's name. */
-  readonly #writes = new Map<string, Write>();
+  readonly #writes = new Map<string, BufferedTxWrite>();
   /** The writes that run before the last one on their key. */
-  readonly #replaced = new Map<string, readonly Write[]>();
+  readonly #replaced = new Map<string, readonly BufferedTxWrite[]>();
   /** Within `allOrNothing`, the functions that take back its changes. */
   #undoSteps: (() => void)[] | undefined;
 
   /** The last operation on each key, by name. */
-  get writes(): ReadonlyMap<string, Write> {
+  get writes(): ReadonlyMap<string, BufferedTxWrite> {
     return this.#writes;
   }
 
-  add(write: Write): void {
+  add(write: BufferedTxWrite): void {
     const name = nameOf(write.key);
     const earlier = this.#writes.get(name);
     if (earlier === undefined && this.#writes.size >= operationsMax) throw tooManyKeys();
@@ -89,7 +89,7 @@ export class WriteBuffer {
   }
 
   /** The operations of the commit. Replaced writes that could only fail are omitted if they do not fit. */
-  operations(): Write[] {
+  operations(): BufferedTxWrite[] {
     const last = [...this.#writes.values()];
     if (this.#replaced.size === 0) return last;
     const all = [...this.#replaced.values()].flat();
@@ -112,7 +112,7 @@ function restorerOf<Value>(map: Map<string, Value>, name: string): () => void {
 }
 
 /** Follows the state machine's commands. A new TTL starts at the commit, so its expiry time is an estimate. */
-function applied(write: Write, before: Partial<KeyState> | undefined): KeyState | undefined {
+function applied(write: BufferedTxWrite, before: Partial<KeyState> | undefined): KeyState | undefined {
   if (write.op === 'delete') return undefined;
   const keepsTtl =
     before !== undefined && (write.op === 'increment' ? before.expiresAt !== undefined : write.keepTtl === true);
@@ -133,15 +133,15 @@ function applied(write: Write, before: Partial<KeyState> | undefined): KeyState 
   };
 }
 
-function mayAddTtl(write: Write): boolean {
+function mayAddTtl(write: BufferedTxWrite): boolean {
   return write.op === 'increment' && write.ttl !== undefined;
 }
 
-function keepsLease(write: Put | Increment): boolean {
+function keepsLease(write: KeyPut | BufferedIncrement): boolean {
   return write.keepLease ?? write.op === 'increment';
 }
 
-function combined(earlier: Write, later: Write): Write {
+function combined(earlier: BufferedTxWrite, later: BufferedTxWrite): BufferedTxWrite {
   if (later.op === 'delete') return later;
   if (later.op === 'put') return keeping(earlier, later);
   if (earlier.op === 'increment') {
@@ -163,8 +163,8 @@ function combined(earlier: Write, later: Write): Write {
 }
 
 /** A put that follows another write keeps the TTL or lease that this write left, and not the stored one. */
-function keeping(earlier: Write, later: Put): Put {
-  const left: Partial<Put> =
+function keeping(earlier: BufferedTxWrite, later: KeyPut): KeyPut {
+  const left: Partial<KeyPut> =
     earlier.op === 'put' ? earlier : earlier.op === 'delete' ? {} : { keepTtl: true, keepLease: keepsLease(earlier) };
   return {
     ...later,
@@ -173,7 +173,7 @@ function keeping(earlier: Write, later: Put): Put {
   };
 }
 
-function incremented(value: Uint8Array | undefined, increment: Increment): Buffer {
+function incremented(value: Uint8Array | undefined, increment: BufferedIncrement): Buffer {
   const text = value === undefined ? '0' : bytesOf(value, 'value').toString('latin1');
   if (text.length > integerBytesMax || !integerPattern.test(text)) {
     throw refused('not_an_integer', 'The transaction increments a value that is not a decimal integer.');
@@ -181,7 +181,7 @@ function incremented(value: Uint8Array | undefined, increment: Increment): Buffe
   return Buffer.from(String(within64Bits(within64Bits(BigInt(text)) + amountOf(increment))));
 }
 
-function amountOf({ by = 1 }: Increment): bigint {
+function amountOf({ by = 1 }: BufferedIncrement): bigint {
   return BigInt(by);
 }
 

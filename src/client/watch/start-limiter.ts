@@ -27,7 +27,7 @@ export interface StartRequest {
   readonly leftMs: () => number;
 }
 
-interface Slot {
+interface WatchStartSlot {
   readonly target: string;
   readonly takenAtMs: number;
 }
@@ -37,7 +37,7 @@ export class WatchStarts {
   succeededAtMs = -Infinity;
   #limit = slotsInitial;
   /** Oldest first. */
-  readonly #slots = new Set<Slot>();
+  readonly #slots = new Set<WatchStartSlot>();
   /** By target. The first target that is below its limit is served next. */
   readonly #waiting = new Map<string, Set<() => void>>();
   #stallTimer: NodeJS.Timeout | undefined;

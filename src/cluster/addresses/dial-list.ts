@@ -6,7 +6,7 @@ import type { LiveMap } from '../map/live-map.ts';
 import { memberNodes } from '../map/partition-map.ts';
 import { mayReturn } from '../map/records.ts';
 
-export interface DialTarget extends HostAndPort {
+export interface DialListEntry extends HostAndPort {
   readonly nodeId: NodeId;
   /** Tried in turn while the first address fails. */
   readonly fallbacks?: readonly HostAndPort[];
@@ -17,7 +17,7 @@ export interface DialTarget extends HostAndPort {
  * kept, so that an override left over from an earlier move cannot cut a member off. A node that has announced itself
  * but is not in the map is dialed too, to fetch the map from it.
  */
-export function dialList(map: LiveMap, { peer, bootstrap }: Pick<Config, 'peer' | 'bootstrap'>): DialTarget[] {
+export function dialList(map: LiveMap, { peer, bootstrap }: Pick<Config, 'peer' | 'bootstrap'>): DialListEntry[] {
   const overrides = new Map(Object.entries(peer.addresses ?? {}));
   const members = memberNodes(map).map(({ nodeId, peer: current }) => {
     const listed = bootstrap?.nodes.find((node) => node.nodeId === nodeId)?.peer;
@@ -38,7 +38,7 @@ export function dialList(map: LiveMap, { peer, bootstrap }: Pick<Config, 'peer' 
  * The removed initial members that may rejoin, if no initial member is left, as after a forced recovery from the loss of
  * all of them. They know only each other, and would bootstrap a second cluster unless a member dialed them.
  */
-export function returningInitialMembers(map: LiveMap): DialTarget[] {
+export function returningInitialMembers(map: LiveMap): DialListEntry[] {
   const members = memberNodes(map);
   if (members.some(({ nodeId }) => map.initial.node(nodeId) !== undefined)) return [];
   return map.initial.nodes

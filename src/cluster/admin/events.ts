@@ -62,7 +62,7 @@ export function trimEvents(oldestFirst: ClusterEvent[]): void {
 /** Nodes that lose or regain the same peer within this time are taken to report one event. */
 const sameOutageMs = 10_000;
 
-interface Merged {
+interface MergedObservation {
   readonly first: Observation;
   readonly observers: NodeId[];
 }
@@ -72,8 +72,8 @@ export function mergeEvents(reports: ReadonlyMap<NodeId, readonly Observation[]>
   const observations = [...reports]
     .flatMap(([observer, observed]) => observed.map((observation) => ({ observer, observation })))
     .toSorted((a, b) => a.observation.atMs - b.observation.atMs || compareText(a.observer, b.observer));
-  const events: Merged[] = [];
-  const latest = new Map<string, Merged>();
+  const events: MergedObservation[] = [];
+  const latest = new Map<string, MergedObservation>();
   for (const { observer, observation } of observations) {
     const key = observation.id ?? `${observation.type} ${observation.node}`;
     const known = latest.get(key);
@@ -90,12 +90,12 @@ export function mergeEvents(reports: ReadonlyMap<NodeId, readonly Observation[]>
   return merged.slice(-limit).toReversed();
 }
 
-function isSameEvent({ first, observers }: Merged, observer: NodeId, { id, atMs }: Observation): boolean {
+function isSameEvent({ first, observers }: MergedObservation, observer: NodeId, { id, atMs }: Observation): boolean {
   return id !== undefined || (!observers.includes(observer) && atMs - first.atMs <= sameOutageMs);
 }
 
 /** A connection event names its observers: an isolated node reports that all the others became unreachable. */
-function toEvent({ first: { id, ...event }, observers }: Merged): ClusterEvent {
+function toEvent({ first: { id, ...event }, observers }: MergedObservation): ClusterEvent {
   if (id !== undefined) return event;
   return { ...event, detail: `${event.detail} from ${observers.toSorted(compareText).join(', ')}` };
 }

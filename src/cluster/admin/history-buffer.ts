@@ -46,7 +46,7 @@ interface Reading {
   readonly partitions: readonly PartitionCounts[];
 }
 
-interface Sample extends Pick<NodeSample, 'figures' | 'lostPeers'> {
+interface BufferedSample extends Pick<NodeSample, 'figures' | 'lostPeers'> {
   readonly startMs: number;
   readonly endMs: number;
 }
@@ -59,7 +59,7 @@ const readingsMax = loadSpanMs / intervalMs + 1;
 export class HistoryBuffer {
   readonly #ports: HistoryBufferPorts;
   /** Both oldest first. Only the few readings grow with the number of partitions. */
-  readonly #samples: Sample[] = [];
+  readonly #samples: BufferedSample[] = [];
   readonly #readings: Reading[] = [];
   #cancel: () => void = () => undefined;
 
@@ -95,7 +95,7 @@ export class HistoryBuffer {
   }
 
   /** The sample since the latest reading. Empty if there is none. */
-  #sampleUntil(endMs: number, after: Activity | undefined): Sample[] {
+  #sampleUntil(endMs: number, after: Activity | undefined): BufferedSample[] {
     const reading = this.#readings.at(-1);
     if (reading === undefined || after === undefined || endMs <= reading.atMs) return [];
     const { atMs: startMs, wallMs, activity: before } = reading;

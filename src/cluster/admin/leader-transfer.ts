@@ -26,7 +26,7 @@ import {
   peerToAsk,
   refute,
   type LeaderSearch,
-  type Next,
+  type NextLeaderAttempt,
 } from '../routing/leader-search.ts';
 import { LeaderWatch } from '../routing/leader-watch.ts';
 import { transferRpc, type TransferResponse } from './transfer-messages.ts';
@@ -36,7 +36,7 @@ import { call } from '../../network/rpc/rpc.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 import { remainingAtPeer } from '../routing/peer-deadline.ts';
 
-export interface TransferPorts extends LeaderSources {
+export interface LeaderTransferPorts extends LeaderSources {
   readonly replicas: LocalReplicas & LocalLeaderships;
   readonly clock: Clock;
   readonly limits: Pick<
@@ -46,7 +46,7 @@ export interface TransferPorts extends LeaderSources {
   readonly transport: Pick<Transport, 'request' | 'connected' | 'roundTripMs'>;
 }
 
-interface Transfer extends LeaderSearch {
+interface LeaderTransferSearch extends LeaderSearch {
   readonly to: NodeId;
   /** On the monotonic clock. */
   readonly deadlineAt: number;
@@ -61,11 +61,11 @@ interface TransferOptions {
 }
 
 export class LeaderTransfers {
-  readonly #ports: TransferPorts;
+  readonly #ports: LeaderTransferPorts;
   readonly #deadlines: Deadlines;
   readonly #watch: LeaderWatch;
 
-  constructor(ports: TransferPorts) {
+  constructor(ports: LeaderTransferPorts) {
     this.#ports = ports;
     this.#deadlines = new Deadlines(ports.clock, ports.limits.deadlineSweepMs);
     this.#watch = new LeaderWatch(ports.clock, ports.limits.leaderRetryDelayMs);
@@ -94,7 +94,11 @@ export class LeaderTransfers {
     this.#watch.wake(partition);
   }
 
-  #prepare({ partition: id, to, deadlineAt }: TransferOptions): (Transfer & { readonly type: 'move' }) | NotFound {
+  #prepare({
+    partition: id,
+    to,
+    deadlineAt,
+  }: TransferOptions): (LeaderTransferSearch & { readonly type: 'move' }) | NotFound {
     const { map } = this.#ports;
     const partition = map.partition(id);
     if (partition === undefined) return { type: 'not_found', detail: 'There is no partition with this id.' };
@@ -102,7 +106,7 @@ export class LeaderTransfers {
     return { type: 'move', ...beginSearch(partition), to, deadlineAt, started: false };
   }
 
-  async #run(move: Transfer): Promise<TransferOutcome> {
+  async #run(move: LeaderTransferSearch): Promise<TransferOutcome> {
     const { clock } = this.#ports;
     while (clock.monotonicMs() < move.deadlineAt) {
       const next = await this.#attempt(move);
@@ -114,7 +118,7 @@ export class LeaderTransfers {
     return giveUp(move);
   }
 
-  async #attempt(move: Transfer): Promise<TransferOutcome | Next> {
+  async #attempt(move: LeaderTransferSearch): Promise<TransferOutcome | NextLeaderAttempt> {
     const hint = bestHint(this.#ports, move);
     if (hint?.nodeId === this.#ports.nodeId) {
       const response = await this.#startLocally(move);
@@ -125,13 +129,13 @@ export class LeaderTransfers {
     return asked === undefined ? 'wait' : this.#forward(move, asked);
   }
 
-  async #serveOrRedirect(move: Transfer): Promise<TransferResponse> {
+  async #serveOrRedirect(move: LeaderTransferSearch): Promise<TransferResponse> {
     const hint = bestHint(this.#ports, move);
     if (hint?.nodeId === this.#ports.nodeId) return this.#startLocally(move);
     return { type: 'not_leader', partition: move.partition.id, hint };
   }
 
-  async #startLocally(move: Transfer): Promise<TransferResponse> {
+  async #startLocally(move: LeaderTransferSearch): Promise<TransferResponse> {
     const { replicas, nodeId } = this.#ports;
     const { id } = move.partition;
     const local = replicas.transferLeadership(id, move.to);
@@ -155,7 +159,7 @@ export class LeaderTransfers {
   }
 
   /** `startedIn` is the term in which the transfer started, or undefined if the target leads already. */
-  async #awaitTarget(move: Transfer, startedIn: Term | undefined): Promise<TransferOutcome> {
+  async #awaitTarget(move: LeaderTransferSearch, startedIn: Term | undefined): Promise<TransferOutcome> {
     const { replicas, clock } = this.#ports;
     const { id } = move.partition;
     while (clock.monotonicMs() < move.deadlineAt) {
@@ -174,7 +178,7 @@ export class LeaderTransfers {
 
   /** The outcome when a node other than the target leads. Undefined while the transfer is still running. */
   #outcomeUnderOtherLeader(
-    move: Transfer,
+    move: LeaderTransferSearch,
     startedIn: Term,
     { nodeId: leader }: LeaderHint,
   ): TransferOutcome | undefined {
@@ -194,7 +198,7 @@ export class LeaderTransfers {
     }
   }
 
-  async #forward(move: Transfer, hint: LeaderHint): Promise<TransferOutcome | Next> {
+  async #forward(move: LeaderTransferSearch, hint: LeaderHint): Promise<TransferOutcome | NextLeaderAttempt> {
     const { clock, transport, hints } = this.#ports;
     const { id } = move.partition;
     const leftMs = Math.ceil(move.deadlineAt - clock.monotonicMs());
@@ -213,7 +217,11 @@ export class LeaderTransfers {
     return this.#onResponse(move, hint, response);
   }
 
-  #onResponse(move: Transfer, hint: LeaderHint, response: TransferResponse): TransferOutcome | Next {
+  #onResponse(
+    move: LeaderTransferSearch,
+    hint: LeaderHint,
+    response: TransferResponse,
+  ): TransferOutcome | NextLeaderAttempt {
     switch (response.type) {
       case 'done':
         this.#ports.hints.learn(response.partition, {
@@ -236,7 +244,7 @@ export class LeaderTransfers {
   }
 
   /** The node that was asked is not the leader, so it started nothing. */
-  #onWrongLeader(move: Transfer, wrong: LeaderHint, newer: LeaderHint | undefined): Next {
+  #onWrongLeader(move: LeaderTransferSearch, wrong: LeaderHint, newer: LeaderHint | undefined): NextLeaderAttempt {
     move.started = false;
     return refute(this.#ports.hints, move, { wrong, newer });
   }
@@ -245,13 +253,13 @@ export class LeaderTransfers {
 type NotFound = Extract<TransferOutcome, { type: 'not_found' }>;
 
 /** The outcome when no further attempt is made. */
-function giveUp(move: Transfer): TransferOutcome {
+function giveUp(move: LeaderTransferSearch): TransferOutcome {
   const { id } = move.partition;
   if (move.started)
     return unknown(move, `the transfer of partition ${id} to ${move.to} was not confirmed within the deadline`);
   return { type: 'no_leader', partition: id, detail: `no leader of partition ${id} responded in time` };
 }
 
-function unknown(move: Transfer, detail: string): TransferOutcome {
+function unknown(move: LeaderTransferSearch, detail: string): TransferOutcome {
   return { type: 'unknown', partition: move.partition.id, detail };
 }

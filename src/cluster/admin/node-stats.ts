@@ -87,7 +87,7 @@ const measurementsSchema = v.object({
 export type NodeMeasurements = Infer<typeof measurementsSchema>;
 
 /** The counters start at zero with the process. */
-export type Counters = Pick<NodeMeasurements, 'requests' | 'fsync'>;
+export type NodeCounters = Pick<NodeMeasurements, 'requests' | 'fsync'>;
 
 export interface NodeStats {
   readonly id: NodeId;

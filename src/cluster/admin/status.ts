@@ -122,9 +122,9 @@ function roleOf(report: ReplicaStatus | undefined, leader: ReplicaStatus | undef
   return report.role === 'leader' && report !== leader ? 'follower' : report.role;
 }
 
-type Progress = Pick<PartitionStatus['replicas'][number], 'matchIndex' | 'lag'>;
+type ReplicationProgress = Pick<PartitionStatus['replicas'][number], 'matchIndex' | 'lag'>;
 
-function progressOf(nodeId: NodeId, leader: ReplicaStatus): Progress {
+function progressOf(nodeId: NodeId, leader: ReplicaStatus): ReplicationProgress {
   if (leader.nodeId === nodeId) return { matchIndex: leader.lastIndex, lag: 0 };
   const { matchIndex = 0, lagMin } = leader.followers.find((one) => one.nodeId === nodeId) ?? {};
   return { matchIndex, lag: lagMin ?? Math.max(0, leader.lastIndex - matchIndex) };
@@ -134,7 +134,7 @@ function progressOf(nodeId: NodeId, leader: ReplicaStatus): Progress {
  * Only a leader knows match indexes. Without one, each replica's commit index serves as a lower bound. An unreachable
  * replica will lack at least the next leader's first entry.
  */
-function ownProgress(report: ReplicaStatus | undefined, commitIndex: number): Progress {
+function ownProgress(report: ReplicaStatus | undefined, commitIndex: number): ReplicationProgress {
   if (report === undefined) return { matchIndex: 0, lag: Math.min(1, commitIndex) };
   return { matchIndex: report.commitIndex, lag: commitIndex - report.commitIndex };
 }

@@ -16,7 +16,7 @@ import type { KnownTokensStore } from '../../core/ports/storage.ts';
 import type { Revised } from '../map/records.ts';
 import { KnownTokens } from './known-tokens.ts';
 import type { Bootstrap } from './policy-changes.ts';
-import type { Confirmation, ConfirmRequest } from './policy-leader.ts';
+import type { Confirmation, ConfirmPolicyRequest } from './policy-leader.ts';
 import { emptyPolicy, isLiveAdmin, type Policy } from '../map/policy.ts';
 
 export interface PolicyCachePorts {
@@ -25,7 +25,7 @@ export interface PolicyCachePorts {
   readonly knownTokens?: KnownTokensStore | undefined;
   readonly clock: Clock;
   /** Asks the metadata leader. Undefined if none responded by the deadline. */
-  readonly confirm: (request: ConfirmRequest, deadlineAt: number) => Promise<Confirmation | undefined>;
+  readonly confirm: (request: ConfirmPolicyRequest, deadlineAt: number) => Promise<Confirmation | undefined>;
   readonly logger: Logger;
   readonly onFailure: (error: unknown) => void;
 }

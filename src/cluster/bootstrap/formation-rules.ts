@@ -27,7 +27,7 @@ interface Unprepared {
 }
 
 /** A member of a formed cluster. */
-export interface Witness {
+export interface FormedClusterMember {
   readonly nodeId: NodeId;
   readonly clusterId: string;
 }
@@ -45,7 +45,7 @@ export interface BootstrapView {
   /** The members of an existing cluster have not had the time to dial this node yet. */
   readonly isListening: boolean;
   /** Has dialed this node, and belongs to another cluster than the one that this node may have prepared. */
-  readonly witness: Witness | undefined;
+  readonly witness: FormedClusterMember | undefined;
 }
 
 export const listeningReason = 'listening for the members of an existing cluster';
@@ -108,7 +108,7 @@ export function refusal(nodeId: NodeId, difference: string): Extract<BootstrapDe
   return { type: 'refused', message: `${nodeId} has a different bootstrap section: ${difference}` };
 }
 
-export function describeWitness({ nodeId, clusterId }: Witness): string {
+export function describeWitness({ nodeId, clusterId }: FormedClusterMember): string {
   return `${nodeId} is a member of cluster ${clusterId} and dials this node, whose data directory is empty: it was wiped or replaced`;
 }
 

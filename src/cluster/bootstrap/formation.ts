@@ -52,7 +52,7 @@ import {
   permitReason,
   refusal,
   type BootstrapDecision,
-  type Witness,
+  type FormedClusterMember,
 } from './formation-rules.ts';
 import { bootstrapListDifference } from '../map/bootstrap-list.ts';
 import { tryCall, type Rpc } from '../../network/rpc/rpc.ts';
@@ -88,7 +88,7 @@ export type FormationResult =
   | { readonly type: 'stopped' };
 
 /** After an inconclusive round: start the next one immediately, or after a pause. */
-type Next = 'again' | 'wait';
+type NextFormationRound = 'again' | 'wait';
 
 export class Formation {
   readonly #ports: FormationPorts;
@@ -101,7 +101,7 @@ export class Formation {
   #lastWaiting = '';
   /** Set when a request from another initial member carried a different bootstrap list. */
   #refused: FormationResult | undefined;
-  #witness: Witness | undefined;
+  #witness: FormedClusterMember | undefined;
   readonly #listening: Countdown;
 
   constructor(ports: FormationPorts) {
@@ -135,7 +135,7 @@ export class Formation {
   }
 
   /** A member of a formed cluster has dialed this node. That never affects a node that is formed itself. */
-  memberDialed(witness: Witness): void {
+  memberDialed(witness: FormedClusterMember): void {
     if (this.#ports.listenMs > 0 && witness.clusterId !== this.#ownState().clusterId) this.#witness ??= witness;
   }
 
@@ -143,7 +143,7 @@ export class Formation {
    * A node has asked whether its data directory is stale, before it dials as a member. An initial member asks that
    * even if it is only prepared, so its word proves nothing.
    */
-  memberStarting(witness: Witness): void {
+  memberStarting(witness: FormedClusterMember): void {
     if (!this.#others.includes(witness.nodeId)) this.memberDialed(witness);
   }
 
@@ -166,7 +166,7 @@ export class Formation {
   }
 
   /** Fetches the state of every initial member, and takes the next step. */
-  async #round(): Promise<FormationResult | Next> {
+  async #round(): Promise<FormationResult | NextFormationRound> {
     const states = new Map<NodeId, InitialMemberState>();
     const request = { founding: this.#ownState().founding };
     await Promise.all(
@@ -186,7 +186,10 @@ export class Formation {
     return this.#execute(decision, [...states.values()]);
   }
 
-  #execute(decision: BootstrapDecision, others: readonly InitialMemberState[]): Promise<Next> | FormationResult | Next {
+  #execute(
+    decision: BootstrapDecision,
+    others: readonly InitialMemberState[],
+  ): Promise<NextFormationRound> | FormationResult | NextFormationRound {
     const { store, drawClusterId, founding } = this.#ports;
     const own = this.#ownState().levels;
     switch (decision.type) {
@@ -221,7 +224,7 @@ export class Formation {
     clusterId,
     founding,
     unprepared,
-  }: Extract<BootstrapDecision, { type: 'prepare' }>): Promise<Next> {
+  }: Extract<BootstrapDecision, { type: 'prepare' }>): Promise<NextFormationRound> {
     const responses = await Promise.all(
       unprepared.map(async ({ nodeId, nonce }) => {
         const request: PrepareRequest = { clusterId, founding, nonce, level: this.#ports.store.levels().promised };

@@ -8,7 +8,14 @@ import { memberNodes } from '../map/partition-map.ts';
 import type { MoveStarter } from './moves/move-starter.ts';
 import type { MoveTracker } from './moves/move-tracker.ts';
 import { nameNodes, nodesAre } from './block-reasons.ts';
-import { allPartitions, isLeaving, isRequired, placementOf, type Cluster, type Target } from './moves/placements.ts';
+import {
+  allPartitions,
+  isLeaving,
+  isRequired,
+  placementOf,
+  type Cluster,
+  type PlacementTarget,
+} from './moves/placements.ts';
 import type { Plans } from './moves/plans.ts';
 import type { MoveSpace } from './space/move-space.ts';
 import type { Splits } from './splits/splits.ts';
@@ -58,7 +65,7 @@ function waitingMoves(sources: WaitingSources): readonly WaitingChange[] {
 }
 
 /** The change that the partition's move belongs to. */
-function subjectOf({ cluster, state }: WaitingSources, id: PartitionId, move: Target | undefined): Subject {
+function subjectOf({ cluster, state }: WaitingSources, id: PartitionId, move: PlacementTarget | undefined): Subject {
   const { map, replicationFactor } = cluster;
   const held = placementOf({ map, moves: new Map() }, id);
   const departing = held.filter((nodeId) => move?.target.includes(nodeId) !== true);

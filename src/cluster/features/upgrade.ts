@@ -31,8 +31,8 @@ const responseSchema = v.variant('type', [
   v.object({ type: v.picklist(['active', 'raising']) }),
   v.object({ type: v.literal('refused'), detail: v.string() }),
 ]);
-type LeaderResponse = Infer<typeof responseSchema>;
-type Refused = Extract<LeaderResponse, { readonly type: 'refused' }>;
+type UpgradeLeaderResponse = Infer<typeof responseSchema>;
+type UpgradeRefused = Extract<UpgradeLeaderResponse, { readonly type: 'refused' }>;
 
 const notConfirmed: FinalizeOutcome = {
   type: 'unknown',
@@ -41,7 +41,7 @@ const notConfirmed: FinalizeOutcome = {
 
 export class Upgrade {
   readonly #ports: UpgradePorts;
-  readonly #finalize: LeaderCall<{ readonly level: number }, LeaderResponse>;
+  readonly #finalize: LeaderCall<{ readonly level: number }, UpgradeLeaderResponse>;
 
   constructor(ports: UpgradePorts) {
     this.#ports = ports;
@@ -87,7 +87,7 @@ export class Upgrade {
     return { type: 'finalized', status: upgradeStatus(levels.report(), members) };
   }
 
-  async #finalizeAsLeader(level: number, deadlineAt: number): Promise<LeaderResponse | undefined> {
+  async #finalizeAsLeader(level: number, deadlineAt: number): Promise<UpgradeLeaderResponse | undefined> {
     const { controller, levels } = this.#ports;
     if (!controller.leads()) return undefined;
     const refused = await this.#refusal(level);
@@ -97,7 +97,7 @@ export class Upgrade {
   }
 
   /** Not needed for safety. It keeps a raise that cannot complete from ending the option to roll back. */
-  async #refusal(level: number): Promise<Refused | undefined> {
+  async #refusal(level: number): Promise<UpgradeRefused | undefined> {
     const { levels, levelExchange } = this.#ports;
     if (levels.active() >= level) return undefined;
     const blockers = blockersOf(await levelExchange.survey(), level);

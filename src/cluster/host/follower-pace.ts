@@ -14,16 +14,16 @@ const lagSamplesMax = 5000 / sampleMs;
 const catchUpSamplesMax = 2000 / sampleMs;
 
 /** `unconfirmed`: the follower has not reached a target since the election or since its restart. */
-export type Pace = 'in_sync' | 'unconfirmed' | 'lagging';
+export type FollowerSyncState = 'in_sync' | 'unconfirmed' | 'lagging';
 
-type Position = Pick<ProgressStatus, 'matchIndex' | 'state'>;
+type FollowerPosition = Pick<ProgressStatus, 'matchIndex' | 'state'>;
 
 export class FollowerPace {
-  #pace: Pace = 'unconfirmed';
+  #pace: FollowerSyncState = 'unconfirmed';
   #targetIndex: number | undefined;
   #samples = 0;
 
-  sample(position: Position, { commitIndex, isAway }: { commitIndex: number; isAway: boolean }): void {
+  sample(position: FollowerPosition, { commitIndex, isAway }: { commitIndex: number; isAway: boolean }): void {
     const { matchIndex } = position;
     this.#pace = this.at(position, commitIndex);
     this.#targetIndex ??= commitIndex;
@@ -37,7 +37,7 @@ export class FollowerPace {
   }
 
   /** Takes the follower's progress since the last sample into account. */
-  at({ matchIndex, state }: Position, commitIndex: number): Pace {
+  at({ matchIndex, state }: FollowerPosition, commitIndex: number): FollowerSyncState {
     if (state === 'snapshot') return 'lagging';
     if (matchIndex === 0) return this.#pace === 'lagging' ? 'lagging' : 'unconfirmed';
     const isInTime = matchIndex >= (this.#targetIndex ?? commitIndex) && this.#samples < catchUpSamplesMax;

@@ -2,7 +2,7 @@
 import { unreachable } from '../../base/assert.ts';
 import { IntMap } from '../../base/lists.ts';
 import type { TransferState } from '../replica/leadership.ts';
-import type { Moved, Observation, Overloaded, ReplicaOutcome, Restoring } from '../replica/outcomes.ts';
+import type { Moved, ObservedVersions, Overloaded, ReplicaOutcome, Restoring } from '../replica/outcomes.ts';
 import type { IssuedId } from '../replica/write/transaction-ids.ts';
 import type { LeaderRequest, StaleValue } from '../routing/requests.ts';
 import type { TransactionCommand } from '../../core/kv/commands/transaction.ts';
@@ -19,7 +19,7 @@ import type { WaitingRead } from '../replica/pending.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { Subscription } from '../replica/subscriptions.ts';
 import type { ReplicaStatus } from '../admin/status-types.ts';
-import type { LeaderState, RoutedReplicas, StampedRead, StampedReplicas } from '../routing/local-replicas.ts';
+import type { LeaderAppliedRead, RoutedReplicas, StampedRead, StampedReplicas } from '../routing/local-replicas.ts';
 import type { ReadRequest } from '../routing/shared-read-messages.ts';
 import type { LocalLeaderships, LocalTransfer } from '../admin/transfer-types.ts';
 import { nodeAccount, type Account } from '../scheduler/account.ts';
@@ -102,7 +102,7 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
     }
   }
 
-  appliedRead(partition: PartitionId, key: Uint8Array, lease: LeaseId): LeaderState | undefined {
+  appliedRead(partition: PartitionId, key: Uint8Array, lease: LeaseId): LeaderAppliedRead | undefined {
     const replica = this.readable(partition);
     try {
       const found = replica?.appliedRead(key, lease);
@@ -113,7 +113,7 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
     }
   }
 
-  observe(partition: PartitionId, keys: readonly Uint8Array[]): Observation | undefined {
+  observe(partition: PartitionId, keys: readonly Uint8Array[]): ObservedVersions | undefined {
     try {
       return this.readable(partition)?.observe(keys);
     } catch (error) {

@@ -4,13 +4,13 @@ import type { PartitionCounts } from '../admin/history-buffer.ts';
 import { metadataPartition } from '../map/records.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 
-type Counters = { -readonly [Name in keyof PartitionCounts]: PartitionCounts[Name] };
+type MutablePartitionCounts = { -readonly [Name in keyof PartitionCounts]: PartitionCounts[Name] };
 
 export class PartitionCounters {
   /** They outlive a replica, so that no count decreases. */
-  readonly #counters = new IntMap<Counters>();
+  readonly #counters = new IntMap<MutablePartitionCounts>();
 
-  of(partition: PartitionId): Counters {
+  of(partition: PartitionId): MutablePartitionCounts {
     let counters = this.#counters.get(partition);
     if (counters === undefined) this.#counters.set(partition, (counters = { partition, reads: 0, writes: 0 }));
     return counters;

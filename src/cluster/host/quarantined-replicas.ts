@@ -18,7 +18,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { QuarantineRecord, QuarantineStore } from '../../core/ports/storage.ts';
 import type { Replica } from '../replica/replica.ts';
-import { tombstoneOf, type RemovedReplica } from './removed-replicas.ts';
+import { tombstoneOf, type RemovedPartitionReplica } from './removed-replicas.ts';
 import { inactiveStatus } from './inactive-status.ts';
 
 export interface QuarantinedReplicasOptions {
@@ -32,7 +32,7 @@ export interface QuarantinedReplicasOptions {
   readonly leave: (request: LeaveRequest, deadlineAt: number) => Promise<EncodedLeaveResponse>;
   readonly isDead: (partition: PartitionId, replicaId: ReplicaId) => boolean;
   /** Deletes a replica that a committed configuration excludes. */
-  readonly destroy: (removed: RemovedReplica, gone: () => void) => void;
+  readonly destroy: (removed: RemovedPartitionReplica, gone: () => void) => void;
   readonly logger: Logger;
   readonly onFailure: (error: unknown) => void;
 }

@@ -20,7 +20,7 @@ export interface RemovedReplicasOptions {
   readonly logger: Logger;
 }
 
-export interface RemovedReplica {
+export interface RemovedPartitionReplica {
   readonly partition: PartitionId;
   readonly replicaId: ReplicaId;
   /** The newest configuration that is known to be committed, encoded. */
@@ -68,7 +68,7 @@ export class RemovedReplicas {
    * Deletes a stopped replica that a committed configuration excludes, and then calls `gone`. If the node stops before
    * the tombstone is durable, the replica learns of its removal again.
    */
-  destroy(removed: RemovedReplica, gone: () => void = () => undefined): void {
+  destroy(removed: RemovedPartitionReplica, gone: () => void = () => undefined): void {
     const { partition, replicaId } = removed;
     const { logger } = this.#options;
     this.#deleting.set(partition, replicaId);
@@ -104,7 +104,7 @@ export class RemovedReplicas {
     this.#stopped = true;
   }
 
-  async #destroy({ partition, replicaId, configuration }: RemovedReplica): Promise<void> {
+  async #destroy({ partition, replicaId, configuration }: RemovedPartitionReplica): Promise<void> {
     const { storage, endSnapshots } = this.#options;
     const ending = endSnapshots(partition);
     if (ending !== undefined) await ending;

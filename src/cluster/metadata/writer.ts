@@ -15,7 +15,7 @@ export type RecordChange =
   | { readonly type: 'delete'; readonly record: MetadataRecord; readonly revision: number };
 
 /** A record that must be unchanged. `revision` is 0 if it must not exist. */
-export interface Guard {
+export interface RevisionGuard {
   readonly key: Uint8Array;
   readonly revision: number;
 }
@@ -30,8 +30,12 @@ export class MetadataWriter {
     this.#replicas = replicas;
   }
 
-  async write(changes: readonly RecordChange[], deadlineAt: number, guards: readonly Guard[] = []): Promise<Written> {
-    const changed = changes.map(({ record, revision }): Guard => ({ key: keyOfRecord(record), revision }));
+  async write(
+    changes: readonly RecordChange[],
+    deadlineAt: number,
+    guards: readonly RevisionGuard[] = [],
+  ): Promise<Written> {
+    const changed = changes.map(({ record, revision }): RevisionGuard => ({ key: keyOfRecord(record), revision }));
     const compare = [...changed, ...guards].map(({ key, revision }): Comparison => {
       return {
         key,

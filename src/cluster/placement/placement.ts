@@ -84,7 +84,7 @@ export function balanceLeaders(placements: readonly (readonly NodeId[])[]): read
   return leaders;
 }
 
-interface Leaderships {
+interface LeaderBalanceState {
   readonly placements: readonly (readonly NodeId[])[];
   readonly leaders: NodeId[];
   readonly loads: Map<NodeId, number>;
@@ -92,7 +92,7 @@ interface Leaderships {
 }
 
 /** Breadth-first search from `heavy`. An edge leads from a partition's leader to each of its other replicas. */
-function maybePassLeadership({ placements, leaders, loads, heavy }: Leaderships): boolean {
+function maybePassLeadership({ placements, leaders, loads, heavy }: LeaderBalanceState): boolean {
   if (loadOf(loads, heavy) < lightestLoad(loads) + 2) return false;
   const reachedBy = new Map<NodeId, { readonly partition: number; readonly from: NodeId }>();
   const queue = [heavy];

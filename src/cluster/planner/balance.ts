@@ -39,7 +39,7 @@ function belowQuota(draft: Draft): readonly NodeIndex[] {
   return draft.takers.filter((node) => draft.load(node) < draft.quotaOf(node).least);
 }
 
-interface Source {
+interface MoveSource {
   readonly from: NodeIndex;
   readonly proposedOnly: boolean;
   /** The nodes below their rounded-down quota. */
@@ -49,7 +49,7 @@ interface Source {
 function neededStep(
   draft: Draft,
   partition: DraftPartition,
-  { from, proposedOnly, lacking }: Source,
+  { from, proposedOnly, lacking }: MoveSource,
 ): NodeIndex | undefined {
   const proposed = draft.proposed(partition);
   if (proposedOnly && proposed.includes(from)) return undefined;

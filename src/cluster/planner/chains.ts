@@ -1,6 +1,6 @@
 /** Balances loads by moving replicas from the heaviest nodes to the lightest, through other nodes if necessary. */
 import { firstBy } from './choice.ts';
-import type { Draft, DraftPartition, NodeIndex, Step } from './draft.ts';
+import type { Draft, DraftPartition, NodeIndex, DraftMove } from './draft.ts';
 import type { MoveLinks } from './links.ts';
 
 /**
@@ -28,15 +28,15 @@ function heaviest(draft: Draft, stuck: ReadonlySet<NodeIndex>): NodeIndex | unde
   return firstBy(candidates, [(node) => -draft.excess(node), (node) => node]);
 }
 
-interface Search {
+interface ChainSearch {
   /** Starts at `heavy`. Empty if no sufficiently light node is reachable. */
-  readonly chain: readonly Step[];
+  readonly chain: readonly DraftMove[];
   /** Includes `heavy`. */
   readonly reached: Iterable<NodeIndex>;
 }
 
 /** Breadth-first search, lightest nodes first. An edge means that some replica may move between two nodes. */
-function findChain(draft: Draft, heavy: NodeIndex, links: MoveLinks): Search {
+function findChain(draft: Draft, heavy: NodeIndex, links: MoveLinks): ChainSearch {
   const reachedFrom = new Map<NodeIndex, NodeIndex | undefined>([[heavy, undefined]]);
   const lightestFirst = draft.takers.toSorted((a, b) => draft.excess(a) - draft.excess(b) || a - b);
   const lightest = lightestFirst[0] as NodeIndex;
@@ -59,8 +59,8 @@ function findChain(draft: Draft, heavy: NodeIndex, links: MoveLinks): Search {
   return { chain: [], reached: reachedFrom.keys() };
 }
 
-function chainTo(end: NodeIndex, reachedFrom: ReadonlyMap<NodeIndex, NodeIndex | undefined>): readonly Step[] {
-  const chain: Step[] = [];
+function chainTo(end: NodeIndex, reachedFrom: ReadonlyMap<NodeIndex, NodeIndex | undefined>): readonly DraftMove[] {
+  const chain: DraftMove[] = [];
   let to = end;
   for (let from = reachedFrom.get(to); from !== undefined; from = reachedFrom.get(to)) {
     chain.unshift({ from, to });
@@ -70,8 +70,8 @@ function chainTo(end: NodeIndex, reachedFrom: ReadonlyMap<NodeIndex, NodeIndex |
 }
 
 /** Applies the chain from its light end. Rolls back if two steps need the same partition and there is no other. */
-function maybePass(draft: Draft, chain: readonly Step[], links: MoveLinks): boolean {
-  const done: { readonly partition: DraftPartition; readonly step: Step }[] = [];
+function maybePass(draft: Draft, chain: readonly DraftMove[], links: MoveLinks): boolean {
+  const done: { readonly partition: DraftPartition; readonly step: DraftMove }[] = [];
   for (const step of chain.toReversed()) {
     const partition = links.best(step);
     if (partition === undefined) {

@@ -1,5 +1,5 @@
 /** Tie-breaking for the planner. */
-import type { Draft, DraftPartition, Step } from './draft.ts';
+import type { Draft, DraftPartition, DraftMove } from './draft.ts';
 
 /** The candidate with the lowest first key. Later keys break ties. */
 export function firstBy<T>(candidates: readonly T[], keys: readonly ((candidate: T) => number)[]): T | undefined {
@@ -14,7 +14,7 @@ export function firstBy<T>(candidates: readonly T[], keys: readonly ((candidate:
 }
 
 /** From 0, if the ring proposes the destination and not the source, to 3 for the reverse. */
-export function againstRing(draft: Draft, partition: DraftPartition, { from, to }: Step): number {
+export function againstRing(draft: Draft, partition: DraftPartition, { from, to }: DraftMove): number {
   const proposed = draft.proposed(partition);
   return 2 * Number(!proposed.includes(to)) + Number(proposed.includes(from));
 }

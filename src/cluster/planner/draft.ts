@@ -20,7 +20,7 @@ export interface DraftPartition {
   readonly leaving: readonly NodeId[];
 }
 
-export interface Step {
+export interface DraftMove {
   readonly from: NodeIndex;
   readonly to: NodeIndex;
 }
@@ -34,7 +34,7 @@ export interface Quota {
   readonly most: number;
 }
 
-interface Entry extends DraftPartition {
+interface MutableDraftPartition extends DraftPartition {
   readonly holders: NodeIndex[];
   proposed: readonly NodeIndex[] | undefined;
 }
@@ -126,7 +126,7 @@ export class Draft {
   }
 
   /** Whether the step lowers the sum of squared differences between loads and quotas. */
-  improvesBalance({ from, to }: Step): boolean {
+  improvesBalance({ from, to }: DraftMove): boolean {
     return this.excess(from) - this.excess(to) > 1 + roundingMax;
   }
 
@@ -191,20 +191,20 @@ export class Draft {
     return countsByHost(nodeIds.map((nodeId) => this.hostOf(nodeId)))[0] ?? 0;
   }
 
-  sharesMore(partition: DraftPartition, { from, to }: Step): boolean {
+  sharesMore(partition: DraftPartition, { from, to }: DraftMove): boolean {
     // Most destinations share no label, and then the current sharing need not be computed.
     const shared = this.sharing(partition, to, from);
     return shared > 0 && shared > this.sharing(partition, from);
   }
 
   /** Negative if the step reduces the partition's label sharing. */
-  sharingChange(partition: DraftPartition, { from, to }: Step): number {
+  sharingChange(partition: DraftPartition, { from, to }: DraftMove): number {
     return this.sharing(partition, to, from) - this.sharing(partition, from);
   }
 
   /** The takers that the ring proposes for the partition, in order of preference. Computed lazily. */
   proposed(partition: DraftPartition): readonly NodeIndex[] {
-    const entry = partition as Entry;
+    const entry = partition as MutableDraftPartition;
     entry.proposed ??= replicasFor(this.#lazyRing(), textHash(`partition ${entry.id}`), this.replicationFactor).map(
       ({ nodeId }) => this.#indexes.get(nodeId) as NodeIndex,
     );
@@ -213,7 +213,7 @@ export class Draft {
 
   add(partition: DraftPartition, to: NodeIndex): void {
     assert(this.takes(to) && !partition.holders.includes(to), () => `partition ${partition.id} cannot go to ${to}`);
-    (partition as Entry).holders.push(to);
+    (partition as MutableDraftPartition).holders.push(to);
     this.#count(partition, to);
     this.#touch(partition);
   }
@@ -221,13 +221,13 @@ export class Draft {
   drop(partition: DraftPartition, from: NodeIndex): void {
     const at = partition.holders.indexOf(from);
     assert(this.takes(from) && at !== -1, () => `partition ${partition.id} cannot leave ${from}`);
-    (partition as Entry).holders.splice(at, 1);
+    (partition as MutableDraftPartition).holders.splice(at, 1);
     this.#held[from]?.delete(partition);
     this.#loads[from] = this.load(from) - 1;
     this.#touch(partition);
   }
 
-  move(partition: DraftPartition, { from, to }: Step): void {
+  move(partition: DraftPartition, { from, to }: DraftMove): void {
     this.drop(partition, from);
     this.add(partition, to);
   }
@@ -246,12 +246,12 @@ export class Draft {
     return [...groups.values()];
   }
 
-  #createEntry({ id, replicas }: PlanPartition): Entry {
+  #createEntry({ id, replicas }: PlanPartition): MutableDraftPartition {
     const held = [...new Set(replicas)].toSorted(compareText);
     const before = held.flatMap((nodeId) => this.#indexes.get(nodeId) ?? []);
     const leaving = held.filter((nodeId) => !this.#indexes.has(nodeId));
     const holders = this.#withoutUnavailableSurplus(before);
-    const entry: Entry = { id, before, holders, leaving, proposed: undefined };
+    const entry: MutableDraftPartition = { id, before, holders, leaving, proposed: undefined };
     for (const node of holders) this.#count(entry, node);
     return entry;
   }

@@ -3,7 +3,7 @@ import type { NodeIndex } from './draft.ts';
 import type { Members } from './team-shares.ts';
 
 /** The holders of each partition, in the order of `Draft.partitions`. The first is the metadata group. */
-export type Layout = readonly Members[];
+export type ReplicaLayout = readonly Members[];
 
 export interface Team {
   readonly members: Members;
@@ -12,29 +12,29 @@ export interface Team {
 }
 
 /** Peers, then replica sets, then the imbalance without the metadata group, which limits how evenly leaders spread. */
-export const scatter: readonly ((layout: Layout) => number)[] = [
+export const scatter: readonly ((layout: ReplicaLayout) => number)[] = [
   mostPeers,
   allPeers,
   (layout) => teamsIn(layout).length,
   (layout) => sum([...byMember(teamsIn(layout.slice(1))).values()].map((teams) => partitionsOf(teams) ** 2)),
 ];
 
-function peerCounts(layout: Layout): readonly number[] {
+function peerCounts(layout: ReplicaLayout): readonly number[] {
   return [...byMember(teamsIn(layout)).values()].map(
     (teams) => new Set(teams.flatMap(({ members }) => members)).size - 1,
   );
 }
 
-export function allPeers(layout: Layout): number {
+export function allPeers(layout: ReplicaLayout): number {
   return sum(peerCounts(layout));
 }
 
-export function mostPeers(layout: Layout): number {
+export function mostPeers(layout: ReplicaLayout): number {
   return Math.max(0, ...peerCounts(layout));
 }
 
 /** In order of first occurrence. */
-export function teamsIn(layout: Layout): readonly Team[] {
+export function teamsIn(layout: ReplicaLayout): readonly Team[] {
   const teams = new Map<string, Team>();
   for (const members of layout) {
     const key = members.join();

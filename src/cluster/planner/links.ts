@@ -1,6 +1,6 @@
 /** Finds and ranks the partitions that may move between two nodes without more label sharing. Caches its results. */
 import { againstRing } from './choice.ts';
-import type { Draft, DraftPartition, Step } from './draft.ts';
+import type { Draft, DraftPartition, DraftMove } from './draft.ts';
 
 /** `free`: consider only steps that add no move to the plan (see `isFree`). */
 export type Cost = 'free' | 'any';
@@ -21,7 +21,7 @@ interface Found {
 }
 
 /** Whether labels forbid every move from a node to a group of equally labelled nodes, whatever those hold. */
-interface Route {
+interface MoveRoute {
   isClosed: boolean;
   /** As in `Found`. */
   touched: number;
@@ -31,14 +31,14 @@ export class MoveLinks {
   readonly #draft: Draft;
   readonly #cost: Cost;
   readonly #found = new Map<number, Found>();
-  readonly #routes = new Map<number, Route>();
+  readonly #routes = new Map<number, MoveRoute>();
 
   constructor(draft: Draft, cost: Cost) {
     this.#draft = draft;
     this.#cost = cost;
   }
 
-  exists(step: Step): boolean {
+  exists(step: DraftMove): boolean {
     if (this.#cost === 'any' && this.#isClosed(step)) return false;
     const found = this.#of(step);
     if (found.ranked !== undefined) return this.best(step) !== undefined;
@@ -57,7 +57,7 @@ export class MoveLinks {
   }
 
   /** Prefers a free move, then less label sharing, then the ring's proposal, then the lowest partition id. */
-  best(step: Step): DraftPartition | undefined {
+  best(step: DraftMove): DraftPartition | undefined {
     const found = this.#of(step);
     found.ranked ??= this.#rankAll(found, step);
     for (const partition of this.#touchedSince(found, step)) {
@@ -72,7 +72,7 @@ export class MoveLinks {
     return undefined;
   }
 
-  #of(step: Step): Found {
+  #of(step: DraftMove): Found {
     const pair = step.from * this.#draft.nodes.length + step.to;
     const known = this.#found.get(pair);
     if (known !== undefined) return known;
@@ -81,7 +81,7 @@ export class MoveLinks {
     return found;
   }
 
-  #guess({ from }: Step): Found {
+  #guess({ from }: DraftMove): Found {
     const [witness] = this.#draft.heldBy(from);
     return { witness, touched: this.#draft.touched(from).length, ranked: undefined };
   }
@@ -90,7 +90,7 @@ export class MoveLinks {
    * With zones of different sizes, labels forbid all moves between most pairs of nodes. That is determined once for all
    * destinations with the same labels. A route that was found open is not checked again.
    */
-  #isClosed(step: Step): boolean {
+  #isClosed(step: DraftMove): boolean {
     const route = this.#routeOf(step);
     if (!route.isClosed) return false;
     const among = this.#touchedSince(route, step);
@@ -99,7 +99,7 @@ export class MoveLinks {
     return route.isClosed;
   }
 
-  #routeOf(step: Step): Route {
+  #routeOf(step: DraftMove): MoveRoute {
     const { from, to } = step;
     const key = from * this.#draft.takersByLabels.length + this.#draft.labels(to);
     const known = this.#routes.get(key);
@@ -111,19 +111,19 @@ export class MoveLinks {
   }
 
   /** One destination represents its group: labels forbid the others equally, or they already hold the partition. */
-  #isOpenTo(partitions: Iterable<DraftPartition>, step: Step): boolean {
+  #isOpenTo(partitions: Iterable<DraftPartition>, step: DraftMove): boolean {
     for (const partition of partitions) {
       if (partition.holders.includes(step.from) && !this.#draft.sharesMore(partition, step)) return true;
     }
     return false;
   }
 
-  #touchedSince({ touched }: Pick<Found, 'touched'>, { from }: Step): readonly DraftPartition[] {
+  #touchedSince({ touched }: Pick<Found, 'touched'>, { from }: DraftMove): readonly DraftPartition[] {
     const all = this.#draft.touched(from);
     return touched === all.length ? noPartitions : all.slice(touched);
   }
 
-  #rankAll(found: Found, step: Step): Ranked[] {
+  #rankAll(found: Found, step: DraftMove): Ranked[] {
     found.touched = this.#draft.touched(step.from).length;
     const ranked: Ranked[] = [];
     for (const partition of this.#draft.heldBy(step.from)) {
@@ -132,12 +132,12 @@ export class MoveLinks {
     return ranked.sort(worstFirst);
   }
 
-  #rank(partition: DraftPartition, step: Step): number {
+  #rank(partition: DraftPartition, step: DraftMove): number {
     const change = this.#draft.sharingChange(partition, step);
     return (isFree(partition, step) ? 0 : costWeight) + change * ringWeight + againstRing(this.#draft, partition, step);
   }
 
-  #mayMove(partition: DraftPartition, step: Step): boolean {
+  #mayMove(partition: DraftPartition, step: DraftMove): boolean {
     if (!partition.holders.includes(step.from)) return false;
     if (partition.holders.includes(step.to)) return false;
     if (this.#cost === 'free' && !isFree(partition, step)) return false;
@@ -153,7 +153,7 @@ const ringWeight = 4;
 const costWeight = 2 ** 40;
 
 /** The step redirects a replica that is moving anyway, or returns one to its original node. */
-function isFree({ before }: DraftPartition, { from, to }: Step): boolean {
+function isFree({ before }: DraftPartition, { from, to }: DraftMove): boolean {
   return !before.includes(from) || before.includes(to);
 }
 

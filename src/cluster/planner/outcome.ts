@@ -1,10 +1,10 @@
 /** Turns a draft into moves, and computes a lower bound on their number. */
 import type { NodeId } from '../../core/ports/ids.ts';
-import type { Planned } from './types.ts';
+import type { PlannedReplicaMove } from './types.ts';
 import type { Draft, DraftPartition, NodeIndex } from './draft.ts';
 
 /** The moves from the partition's current placement to the planned one. Leaving nodes are replaced first. */
-export function changesOf(draft: Draft, partition: DraftPartition): readonly Planned[] {
+export function changesOf(draft: Draft, partition: DraftPartition): readonly PlannedReplicaMove[] {
   const { id, before, holders, leaving } = partition;
   if (gathersMajority(draft, partition)) return [];
   const arriving = draft.namesOf(holders.filter((node) => !before.includes(node)));
@@ -45,7 +45,7 @@ export function gathersMajority(draft: Draft, partition: DraftPartition): boolea
   return now.length > 0 && hasMajority(planned) && !hasMajority(now);
 }
 
-export function isArrival({ to }: Planned): boolean {
+export function isArrival({ to }: PlannedReplicaMove): boolean {
   return to !== undefined;
 }
 

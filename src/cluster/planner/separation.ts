@@ -1,6 +1,6 @@
 /** Separates replicas of a partition that share a zone or host. */
 import { againstRing, firstBy } from './choice.ts';
-import type { Draft, DraftPartition, NodeIndex, Step } from './draft.ts';
+import type { Draft, DraftPartition, NodeIndex, DraftMove } from './draft.ts';
 import type { MoveLinks } from './links.ts';
 
 /**
@@ -34,12 +34,12 @@ interface Separations {
   /** The reduction in `Draft.sharing`, or 0 if none is possible. */
   readonly gain: number;
   /** All steps that achieve it. */
-  readonly steps: readonly Step[];
+  readonly steps: readonly DraftMove[];
 }
 
 function separationsOf(draft: Draft, links: MoveLinks, partition: DraftPartition): Separations {
   let gain = 0;
-  let steps: Step[] = [];
+  let steps: DraftMove[] = [];
   for (const from of partition.holders) {
     const sharing = draft.sharing(partition, from);
     if (sharing === 0 || sharing < gain || !draft.takes(from)) continue;
@@ -62,7 +62,7 @@ function separationsOf(draft: Draft, links: MoveLinks, partition: DraftPartition
 
 interface Choice {
   readonly partition: DraftPartition;
-  readonly steps: readonly Step[];
+  readonly steps: readonly DraftMove[];
 }
 
 /** Prefers a step without an exchange, then a source above its quota, the ring's proposal, and heavy to light. */

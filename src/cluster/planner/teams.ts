@@ -13,7 +13,7 @@ import {
   scatter,
   sum,
   teamsIn,
-  type Layout,
+  type ReplicaLayout,
   type Team,
 } from './layout.ts';
 import { TeamShares, type Members } from './team-shares.ts';
@@ -36,17 +36,17 @@ export function formTeams(draft: Draft): void {
   while (maybeRegroup(draft, layoutOf(draft))) balance(draft);
 }
 
-function layoutOf(draft: Draft): Layout {
+function layoutOf(draft: Draft): ReplicaLayout {
   return draft.partitions.map(({ holders }) => holders.toSorted((a, b) => a - b));
 }
 
-function maybeRegroup(draft: Draft, origin: Layout): boolean {
+function maybeRegroup(draft: Draft, origin: ReplicaLayout): boolean {
   const planned = layoutOf(draft);
   const candidates = (['separate', 'ring'] as const).flatMap((shape) => {
     const teams = chooseTeams(draft, origin, shape);
     return teams === undefined ? [] : [assign(draft, origin, teams)];
   });
-  const copies = (layout: Layout): number =>
+  const copies = (layout: ReplicaLayout): number =>
     sum(layout.map((members, i) => members.filter((node) => !origin[i]?.includes(node)).length));
   // Twice the copies that the balance needs, and enough for two partitions to swap teams.
   const copiesMax = 2 * copies(planned) + 2 * draft.replicationFactor;
@@ -61,7 +61,7 @@ function maybeRegroup(draft: Draft, origin: Layout): boolean {
 }
 
 /** Whether the layout saves a third of all peers, or brings every node down to the peers that it has on a ring. */
-function isFarBetter(draft: Draft, layout: Layout): boolean {
+function isFarBetter(draft: Draft, layout: ReplicaLayout): boolean {
   const planned = layoutOf(draft);
   const ringPeers = 2 * (draft.replicationFactor - 1);
   if (3 * allPeers(layout) <= 2 * allPeers(planned)) return true;
@@ -75,7 +75,7 @@ function isFarBetter(draft: Draft, layout: Layout): boolean {
  * Unequal nodes or zones leave remainders. With `separate`, the last nodes share all of those and have many peers. In a
  * `ring`, each team's remainder goes to the next team.
  */
-function chooseTeams(draft: Draft, origin: Layout, shape: 'separate' | 'ring'): Team[] | undefined {
+function chooseTeams(draft: Draft, origin: ReplicaLayout, shape: 'separate' | 'ring'): Team[] | undefined {
   // The metadata group serves no keys, so its nodes can best afford one more replica.
   const shares = new TeamShares(draft, origin[0] ?? []);
   const existing = teamsIn(origin);
@@ -144,7 +144,7 @@ function newTeam(draft: Draft, { shares, teamsOf, unfilled }: TeamSearch): [Memb
 }
 
 /** Gives each partition a team, first those that need no copy, then those that need one, and so on. Uses up `teams`. */
-function assign(draft: Draft, origin: Layout, teams: readonly Team[]): Layout {
+function assign(draft: Draft, origin: ReplicaLayout, teams: readonly Team[]): ReplicaLayout {
   const teamsOf = byMember(teams);
   const layout: Members[] = [];
   for (let kept = draft.replicationFactor; kept >= 0; kept--) {

@@ -36,7 +36,7 @@ export interface PlanRequest {
 }
 
 /** The move of one replica. Without `from` it adds a replica, and without `to` it removes one. */
-export interface Planned {
+export interface PlannedReplicaMove {
   readonly partition: PartitionId;
   readonly from: NodeId | undefined;
   readonly to: NodeId | undefined;
@@ -45,7 +45,7 @@ export interface Planned {
 
 export interface Plan {
   /** Sorted by partition. The moves of one partition are meant to be executed together. */
-  readonly moves: readonly Planned[];
+  readonly moves: readonly PlannedReplicaMove[];
   /** The number of new replicas, as a fraction of all replicas. */
   readonly fraction: number;
   /**

@@ -15,7 +15,7 @@ import type { ReplicaLimits } from './limits.ts';
 import type { LogSizes } from './log-sizes.ts';
 import type { ReplicaOptions } from './options.ts';
 
-type Limits = CompactionLimits & Pick<ReplicaLimits, 'compactEntriesMax' | 'replayedBytesMax'>;
+type LogCompactorLimits = CompactionLimits & Pick<ReplicaLimits, 'compactEntriesMax' | 'replayedBytesMax'>;
 
 export type LogByteLimits = Pick<CompactionLimits, 'logKeepBytes' | 'logBytesMax'>;
 
@@ -26,7 +26,7 @@ export interface LogCompactorOptions {
   readonly raft: Pick<Raft, 'status' | 'compact' | 'configuration' | 'firstIndex'>;
   readonly storage: Pick<Storage, 'durableAppliedIndex' | 'reclaimLog'>;
   readonly pinnedIndex: ReplicaOptions['pinnedIndex'];
-  readonly limits: Limits;
+  readonly limits: LogCompactorLimits;
   readonly range: () => { readonly isOpen: boolean };
 }
 

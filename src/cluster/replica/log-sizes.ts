@@ -12,7 +12,7 @@ const entriesBetweenMarks = 256;
 /** The size of an entry's record apart from its body: key, checksums and term. */
 export const entryOverheadBytes = 32;
 
-interface Mark {
+interface LogSizeSample {
   readonly index: number;
   /** The bytes of all entries up to and including `index`, counted from an arbitrary origin. */
   readonly total: number;
@@ -20,7 +20,7 @@ interface Mark {
 
 export class LogSizes {
   /** Ascending and never empty. The first precedes the log's first entry, and none is past its last. */
-  #marks: Mark[];
+  #marks: LogSizeSample[];
   /** A copy of the first mark. Every tick of every group reads it, and most need nothing else. */
   #beforeIndex = 0;
   #beforeTotal = 0;
@@ -85,7 +85,7 @@ export class LogSizes {
     if (excess <= this.#beforeTotal) return this.firstIndex();
     // The suffix starts between the last mark at or below `excess` and the next one.
     const position = this.#search((mark) => mark.total <= excess);
-    const from = this.#marks[position] as Mark;
+    const from = this.#marks[position] as LogSizeSample;
     const to = this.#marks[position + 1] ?? this.#end();
     if (to.index === from.index) return (from.index + 1) as LogIndex;
     const bytesPerEntry = (to.total - from.total) / (to.index - from.index);
@@ -118,7 +118,7 @@ export class LogSizes {
     if (from > this.#lastIndex) return;
     this.#lastTotal = this.#totalAt(from - 1);
     this.#lastIndex = from - 1;
-    while ((this.#marks[this.#marks.length - 1] as Mark).index > this.#lastIndex) this.#marks.pop();
+    while ((this.#marks[this.#marks.length - 1] as LogSizeSample).index > this.#lastIndex) this.#marks.pop();
     this.#mark();
   }
 
@@ -141,17 +141,17 @@ export class LogSizes {
 
   /** Sets a mark at the end of the log, unless there is one. */
   #mark(): void {
-    if ((this.#marks[this.#marks.length - 1] as Mark).index < this.#lastIndex) this.#marks.push(this.#end());
+    if ((this.#marks[this.#marks.length - 1] as LogSizeSample).index < this.#lastIndex) this.#marks.push(this.#end());
     this.#nextMarkIndex = this.#lastIndex + entriesBetweenMarks;
     this.#nextMarkTotal = this.#lastTotal + bytesBetweenMarks;
   }
 
-  #end(): Mark {
+  #end(): LogSizeSample {
     return { index: this.#lastIndex, total: this.#lastTotal };
   }
 
   #cacheFirstMark(): void {
-    const { index, total } = this.#marks[0] as Mark;
+    const { index, total } = this.#marks[0] as LogSizeSample;
     this.#beforeIndex = index;
     this.#beforeTotal = total;
   }
@@ -160,18 +160,18 @@ export class LogSizes {
     if (index <= this.#beforeIndex) return this.#beforeTotal;
     if (index >= this.#lastIndex) return this.#lastTotal;
     const position = this.#search((mark) => mark.index <= index);
-    const from = this.#marks[position] as Mark;
+    const from = this.#marks[position] as LogSizeSample;
     const to = this.#marks[position + 1] ?? this.#end();
     return from.total + ((to.total - from.total) * (index - from.index)) / (to.index - from.index);
   }
 
   /** The position of the last mark that satisfies `holds`, which must be true for a non-empty prefix of the marks. */
-  #search(holds: (mark: Mark) => boolean): number {
+  #search(holds: (mark: LogSizeSample) => boolean): number {
     let low = 0;
     let high = this.#marks.length;
     while (high - low > 1) {
       const middle = (low + high) >>> 1;
-      if (holds(this.#marks[middle] as Mark)) low = middle;
+      if (holds(this.#marks[middle] as LogSizeSample)) low = middle;
       else high = middle;
     }
     return low;

@@ -70,13 +70,13 @@ export interface Origin {
 }
 
 /** The versions of a share's keys in one committed state of their partition. */
-export interface Observation extends ChangePoint {
+export interface ObservedVersions extends ChangePoint {
   /** For each key its revision, and its expiry time, which a touch changes alone. Both are 0 for an absent key. */
   readonly versions: readonly number[];
 }
 
 /** Accompanies a `prepared` result, although nothing is prepared. */
-export interface Collected extends Observation {
+export interface Collected extends ObservedVersions {
   /** No key has changed since the query's `previous`. */
   readonly isUnchanged: boolean;
 }

@@ -8,7 +8,7 @@ import type { KeyRange } from '../../core/kv/types.ts';
 import type { LogIndex, Term } from '../../core/raft/types.ts';
 import type { Account } from '../scheduler/account.ts';
 import type { WholeRange } from './lineage.ts';
-import type { Observation } from './outcomes.ts';
+import type { ObservedVersions } from './outcomes.ts';
 
 export interface Waiting<Outcome> {
   /** Monotonic ms. The request gets a response by then in any case. */
@@ -121,7 +121,7 @@ export interface CollectQuery {
   readonly share: TransactionCommand;
   /** The limit on the values that the gets of both branches return. */
   readonly readBytesMax: number;
-  readonly previous: Observation | undefined;
+  readonly previous: ObservedVersions | undefined;
 }
 
 /**

@@ -24,7 +24,7 @@ import type { ChangeLog } from './change-log.ts';
 import { type Components, createComponents } from './components.ts';
 import type { LogClock } from './expiry/log-clock.ts';
 import type { ReplicaLeadership } from './leadership.ts';
-import type { Observation, ReplicaOutcome } from './outcomes.ts';
+import type { ObservedVersions, ReplicaOutcome } from './outcomes.ts';
 import type { AppliedRead } from './read/applied-read.ts';
 import { observe } from './read/atomic-reads.ts';
 import type { PeerStamp } from '../stamps/confirmers.ts';
@@ -136,7 +136,7 @@ export class Replica implements Driven {
   }
 
   /** The versions of keys as applied here, in any role, unless they are cold. Throws a StorageCorruption. */
-  observe(keys: readonly Uint8Array[]): Observation | undefined {
+  observe(keys: readonly Uint8Array[]): ObservedVersions | undefined {
     const { raft, applier, prefetchGate } = this.#parts;
     const point = { generation: raft.generation, index: applier.state.appliedIndex };
     if (this.isStopped || point.index === 0 || keys.some((key) => prefetchGate.isHeaderCold(key))) return undefined;

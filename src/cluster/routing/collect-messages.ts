@@ -6,7 +6,7 @@ import { anyCommand } from '../../core/kv/commands/table.ts';
 import { transactionReadBytesMax, type TransactionCommand } from '../../core/kv/commands/transaction.ts';
 import { isBytes } from '../../network/rpc/shapes.ts';
 import { encodePoint } from '../replica/lineage.ts';
-import type { Collected, Observation } from '../replica/outcomes.ts';
+import type { Collected, ObservedVersions } from '../replica/outcomes.ts';
 import type { CollectQuery } from '../replica/pending.ts';
 
 export function encodeCollect({ type, share, readBytesMax, previous }: CollectQuery): Fields {
@@ -33,7 +33,7 @@ export function decodeCollected(collected: unknown): Collected | undefined {
 }
 
 /** Without a valid observation, the keys count as changed. */
-function decodeObservation(observation: unknown): Observation | undefined {
+function decodeObservation(observation: unknown): ObservedVersions | undefined {
   const { incarnation: generation, index, versions } = fieldsOf(observation);
   if (!isCount(generation) || !isCount(index) || !Array.isArray(versions)) return undefined;
   return versions.every(isCount) ? { generation, index, versions } : undefined;

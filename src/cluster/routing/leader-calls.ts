@@ -11,7 +11,14 @@ import type { LimitsConfig } from '../../config/config.ts';
 import { bestHint, findDetour, noTerm, type LeaderSources } from './best-leader.ts';
 import { withinGrace } from './calls-in-flight.ts';
 import { Deadlines } from './deadlines.ts';
-import { afterFailure, beginSearch, peerToAsk, refute, type LeaderSearch, type Next } from './leader-search.ts';
+import {
+  afterFailure,
+  beginSearch,
+  peerToAsk,
+  refute,
+  type LeaderSearch,
+  type NextLeaderAttempt,
+} from './leader-search.ts';
 import { LeaderWatch } from './leader-watch.ts';
 import type { Fields } from '../../base/shapes.ts';
 import * as field from '../../network/rpc/fields.ts';
@@ -69,7 +76,7 @@ export function unknownAfterRefusal(detail: string): { readonly type: 'unknown';
   };
 }
 
-interface Search extends LeaderSearch {
+interface LeaderCallSearch extends LeaderSearch {
   /** The call may have taken effect, or still may: the local handler is running, or it was sent to a peer. */
   mayHaveRun: boolean;
 }
@@ -97,7 +104,7 @@ export class LeaderCalls {
   ): Promise<Result | Unanswered> {
     const partition = this.#ports.map.partition(args.partition);
     if (partition === undefined) return Promise.resolve({ type: 'unanswered', asked: false });
-    const search: Search = { ...beginSearch(partition), mayHaveRun: false };
+    const search: LeaderCallSearch = { ...beginSearch(partition), mayHaveRun: false };
     return this.#deadlines.bound<Result | Unanswered>(this.#search(call, args, search), args.deadlineAt, () =>
       unanswered(search),
     );
@@ -110,7 +117,7 @@ export class LeaderCalls {
   ): void {
     const { clock, limits, replicas, transport, nodeId } = this.#ports;
     const rpc = rpcOf(call);
-    server.register(rpc, async ({ partition, payload, remainingMs, passTo }): Promise<LeaderResponse<Result>> => {
+    server.register(rpc, async ({ partition, payload, remainingMs, passTo }): Promise<LeaderCallResponse<Result>> => {
       const leftMs = Math.min(remainingMs, limits.requestTimeoutMsMax);
       const answer = await call.handle(partition, payload, clock.monotonicMs() + leftMs);
       if (answer !== undefined) return { type: 'answer', answer };
@@ -127,7 +134,7 @@ export class LeaderCalls {
   async #search<Payload extends Fields, Result extends Fields>(
     call: LeaderCall<Payload, Result>,
     args: LeaderCallArgs<Payload>,
-    search: Search,
+    search: LeaderCallSearch,
   ): Promise<Result | Unanswered> {
     while (this.#ports.clock.monotonicMs() < args.deadlineAt) {
       const next = await this.#attempt(call, args, search);
@@ -141,8 +148,8 @@ export class LeaderCalls {
   async #attempt<Payload extends Fields, Result extends Fields>(
     call: LeaderCall<Payload, Result>,
     args: LeaderCallArgs<Payload>,
-    search: Search,
-  ): Promise<Result | Next> {
+    search: LeaderCallSearch,
+  ): Promise<Result | NextLeaderAttempt> {
     const { nodeId, hints, replicas } = this.#ports;
     const { partition, payload, deadlineAt } = args;
     const hint = bestHint(this.#ports, search);
@@ -168,8 +175,12 @@ export class LeaderCalls {
   async #askPeer<Payload extends Fields, Result extends Fields>(
     call: LeaderCall<Payload, Result>,
     { partition, payload, deadlineAt, onResponseLost }: LeaderCallArgs<Payload>,
-    { search, hint, passTo }: { readonly search: Search; readonly hint: LeaderHint; readonly passTo?: NodeId },
-  ): Promise<Result | Next> {
+    {
+      search,
+      hint,
+      passTo,
+    }: { readonly search: LeaderCallSearch; readonly hint: LeaderHint; readonly passTo?: NodeId },
+  ): Promise<Result | NextLeaderAttempt> {
     const { clock, transport, hints } = this.#ports;
     const leftMs = Math.ceil(deadlineAt - clock.monotonicMs());
     const remainingMs = remainingAtPeer(this.#ports, hint.nodeId, leftMs);
@@ -202,11 +213,11 @@ const envelopeSchema = v.object({
   passTo: field.lenient(field.nodeId),
 });
 
-type LeaderRequest<Payload> = Infer<typeof envelopeSchema> & { readonly payload: Payload };
+type LeaderCallRequest<Payload> = Infer<typeof envelopeSchema> & { readonly payload: Payload };
 
-type LeaderResponse<Result> = { readonly type: 'answer'; readonly answer: Result } | NotLeader;
+type LeaderCallResponse<Result> = { readonly type: 'answer'; readonly answer: Result } | NotLeaderResponse;
 
-interface NotLeader {
+interface NotLeaderResponse {
   readonly type: 'not_leader';
   readonly hint: LeaderHint | null;
   /** A leader has answered, but the answer could not be decoded. */
@@ -218,7 +229,7 @@ const notLeaderSchema = v.pipe(
   v.fallback(v.object({ type: v.optional(v.unknown()), hint: field.orNull(field.leaderHint), hasRun: field.mark }), {
     hint: null,
   }),
-  v.transform(({ type, hint, hasRun }): NotLeader => ({
+  v.transform(({ type, hint, hasRun }): NotLeaderResponse => ({
     type: 'not_leader',
     hint,
     ...((type === 'answer' || hasRun) && { hasRun: true }),
@@ -227,7 +238,7 @@ const notLeaderSchema = v.pipe(
 
 function rpcOf<Payload extends Fields, Result extends Fields>(
   call: LeaderCall<Payload, Result>,
-): Rpc<LeaderRequest<Payload>, LeaderResponse<Result>> {
+): Rpc<LeaderCallRequest<Payload>, LeaderCallResponse<Result>> {
   const requestSchema = v.object({ ...envelopeSchema.entries, payload: call.payload });
   const answerSchema = v.object({ type: v.literal('answer'), answer: call.result });
   return {
@@ -237,6 +248,6 @@ function rpcOf<Payload extends Fields, Result extends Fields>(
   };
 }
 
-function unanswered({ mayHaveRun }: Search): Unanswered {
+function unanswered({ mayHaveRun }: LeaderCallSearch): Unanswered {
   return { type: 'unanswered', asked: mayHaveRun };
 }

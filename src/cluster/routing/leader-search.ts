@@ -29,7 +29,7 @@ export function beginSearch(partition: PartitionDescriptor): LeaderSearch {
 }
 
 /** What to do after an attempt that had no outcome and certainly no effect. */
-export type Next = 'again' | 'wait';
+export type NextLeaderAttempt = 'again' | 'wait';
 
 /** The peer to try next, which is `hint` if it is connected. Undefined if the caller should wait. */
 export function peerToAsk(
@@ -86,7 +86,7 @@ export function refute(
   hints: LeaderHints,
   search: LeaderSearch,
   { wrong, newer }: { readonly wrong: LeaderHint; readonly newer: LeaderHint | undefined },
-): Next {
+): NextLeaderAttempt {
   if (isSameLeader(wrong, newer)) {
     search.waitUntil = undefined;
     return 'wait';
@@ -106,7 +106,7 @@ export function isSameLeader(one: LeaderHint, other: LeaderHint | undefined): bo
 }
 
 /** After a harmless failure to reach `asked`: move on to the next node if it was only a guess, and otherwise wait. */
-export function afterFailure(asked: LeaderHint): Next {
+export function afterFailure(asked: LeaderHint): NextLeaderAttempt {
   return asked.term === noTerm ? 'again' : 'wait';
 }
 

@@ -55,4 +55,4 @@ export interface StampedReplicas extends LocalReplicas {
   ): void;
 }
 
-export type LeaderState = AppliedRead & { readonly origin: Origin };
+export type LeaderAppliedRead = AppliedRead & { readonly origin: Origin };

@@ -34,7 +34,7 @@ import {
   neverRan,
   peerToAsk,
   refute,
-  type Next,
+  type NextLeaderAttempt,
 } from './leader-search.ts';
 import { LeaderWatch } from './leader-watch.ts';
 import { failoverOf, outcomeOfBoth } from './repeated-writes.ts';
@@ -175,9 +175,9 @@ export class Router {
   }
 
   /** `next` is the result of the previous attempt, or 'again' if there was none. */
-  async #route(state: RoutingState, next: Next): Promise<KvOutcome> {
+  async #route(state: RoutingState, next: NextLeaderAttempt): Promise<KvOutcome> {
     const { clock } = this.#ports;
-    for (let outcome: KvOutcome | Next = next; ; outcome = await this.#attempt(state)) {
+    for (let outcome: KvOutcome | NextLeaderAttempt = next; ; outcome = await this.#attempt(state)) {
       if (outcome === 'wait') {
         if (leaderWaitExpired(this.#ports, state)) break;
         await this.#watch.wait(state.partition.id);
@@ -198,7 +198,7 @@ export class Router {
     return state.refusal ?? { type: 'overloaded', partition, detail, retryAfterMs: 0 };
   }
 
-  #attempt(state: RoutingState): Promise<KvOutcome | Next> | KvOutcome | Next {
+  #attempt(state: RoutingState): Promise<KvOutcome | NextLeaderAttempt> | KvOutcome | NextLeaderAttempt {
     const { nodeId, limits } = this.#ports;
     const hint = bestHint(this.#ports, state);
     // Safety: the term of a write does not travel to a peer.
@@ -210,13 +210,13 @@ export class Router {
     return hops > 0 ? this.#redirectImmediately(state, hint) : this.#redirect(state, hint);
   }
 
-  async #executeLocally(state: RoutingState, hint: LeaderHint): Promise<KvOutcome | Next> {
+  async #executeLocally(state: RoutingState, hint: LeaderHint): Promise<KvOutcome | NextLeaderAttempt> {
     const { deadlineAt, account } = state.options;
     const outcome = await this.#ports.replicas.execute(state.partition.id, forReplica(state), deadlineAt, account);
     return this.#onLocalOutcome(state, hint, outcome);
   }
 
-  #onLocalOutcome(state: RoutingState, hint: LeaderHint, outcome: ReplicaOutcome): KvOutcome | Next {
+  #onLocalOutcome(state: RoutingState, hint: LeaderHint, outcome: ReplicaOutcome): KvOutcome | NextLeaderAttempt {
     if (isMoved(outcome)) return this.#onMoved(state, outcome);
     if (outcome.type === 'unknown' && state.request.type !== 'write') return 'wait';
     if (outcome.type !== 'not_leader') return outcome;
@@ -229,7 +229,7 @@ export class Router {
   }
 
   /** Waits until the map knows the split and the child is open. A peer that forwarded the request does that itself. */
-  #onMoved(state: RoutingState, outcome: Moved): KvOutcome | Next {
+  #onMoved(state: RoutingState, outcome: Moved): KvOutcome | NextLeaderAttempt {
     const { map, learnSplits } = this.#ports;
     const { request, options, partition } = state;
     const { children } = outcome.moved;
@@ -268,7 +268,7 @@ export class Router {
   }
 
   /** Redirects the caller. If the leader is unreachable, first waits for a new one. */
-  #redirect(state: RoutingState, hint: LeaderHint | undefined): KvOutcome | Next {
+  #redirect(state: RoutingState, hint: LeaderHint | undefined): KvOutcome | NextLeaderAttempt {
     const { transport, hints } = this.#ports;
     const canWait = willLearnLeader(this.#ports, state.partition);
     const guess = (): KvOutcome => this.#notLeader(state, guessLeader(this.#ports, state.partition));
@@ -290,7 +290,10 @@ export class Router {
       : this.#notLeader(state, guessLeader(this.#ports, state.partition));
   }
 
-  #forward(state: RoutingState, hint: LeaderHint | undefined): Promise<KvOutcome | Next> | Next {
+  #forward(
+    state: RoutingState,
+    hint: LeaderHint | undefined,
+  ): Promise<KvOutcome | NextLeaderAttempt> | NextLeaderAttempt {
     // A peer's request takes no detour, so none travels more than two hops.
     const detour = state.options.isFromPeer === true ? undefined : findDetour(this.#ports, state.partition, hint);
     if (detour !== undefined) return this.#forwardThrough(state, detour.via, hint);
@@ -299,14 +302,18 @@ export class Router {
   }
 
   /** Safety: `via` routes the request under this file's guarantees, so its outcome means what a leader's does. */
-  async #forwardThrough(state: RoutingState, via: NodeId, hint: LeaderHint | undefined): Promise<KvOutcome | Next> {
+  async #forwardThrough(
+    state: RoutingState,
+    via: NodeId,
+    hint: LeaderHint | undefined,
+  ): Promise<KvOutcome | NextLeaderAttempt> {
     const next = await this.#forwardTo(state, { nodeId: via, term: noTerm }, true);
     if (typeof next !== 'string') return next;
     if (hint !== undefined) this.#ports.hints.drop(state.partition.id, hint);
     return 'wait';
   }
 
-  #forwardTo(state: RoutingState, hint: LeaderHint, isDetour?: true): Promise<KvOutcome | Next> {
+  #forwardTo(state: RoutingState, hint: LeaderHint, isDetour?: true): Promise<KvOutcome | NextLeaderAttempt> {
     const endTurn = maybeTakeForwardTurn(this.#ports, state, hint.nodeId);
     if (endTurn !== undefined) return this.#send(state, hint, endTurn, isDetour);
     // Safety: a refusal is truthful, because a write is forwarded only while no attempt of `state` may be applied.
@@ -315,7 +322,12 @@ export class Router {
     );
   }
 
-  #send(state: RoutingState, hint: LeaderHint, endTurn: EndForward, isDetour?: true): Promise<KvOutcome | Next> {
+  #send(
+    state: RoutingState,
+    hint: LeaderHint,
+    endTurn: EndForward,
+    isDetour?: true,
+  ): Promise<KvOutcome | NextLeaderAttempt> {
     const { request, options, partition } = state;
     const { clock, transport, replicas, hints } = this.#ports;
     const leftMs = Math.ceil(options.deadlineAt - clock.monotonicMs());
@@ -353,7 +365,7 @@ export class Router {
     state: RoutingState,
     hint: LeaderHint,
     { response, leftMs }: { readonly response: Promise<KvOutcome | undefined>; readonly leftMs: number },
-  ): Promise<KvOutcome | Next> {
+  ): Promise<KvOutcome | NextLeaderAttempt> {
     const { request, options, partition } = state;
     if (request.type !== 'write') return 'again';
     const detail = `${hint.nodeId} lost its leadership and did not respond`;
@@ -371,7 +383,11 @@ export class Router {
     );
   }
 
-  #onForwardOutcome(state: RoutingState, hint: LeaderHint, outcome: KvOutcome | undefined): KvOutcome | Next {
+  #onForwardOutcome(
+    state: RoutingState,
+    hint: LeaderHint,
+    outcome: KvOutcome | undefined,
+  ): KvOutcome | NextLeaderAttempt {
     const { id } = state.partition;
     if (outcome === undefined) return this.#onUnknownOutcome(state, hint, `${hint.nodeId} sent an invalid response`);
     if (isMoved(outcome)) return this.#onMoved(state, outcome);
@@ -406,7 +422,7 @@ export class Router {
     }
   }
 
-  #onForwardFailure(state: RoutingState, hint: LeaderHint, failure: unknown): KvOutcome | Next {
+  #onForwardFailure(state: RoutingState, hint: LeaderHint, failure: unknown): KvOutcome | NextLeaderAttempt {
     // Safety: `refusal` is reported only for a request that cannot have been applied (see `giveUp`).
     if (isCongestion(failure)) state.refusal = congested(state.partition.id, hint.nodeId);
     if (neverRan(failure)) {
@@ -418,7 +434,7 @@ export class Router {
   }
 
   /** Handles an attempt with an unknown outcome: a write ends as `unknown`, and a read is retried. */
-  #onUnknownOutcome(state: RoutingState, hint: LeaderHint, detail: string): KvOutcome | Next {
+  #onUnknownOutcome(state: RoutingState, hint: LeaderHint, detail: string): KvOutcome | NextLeaderAttempt {
     const { request, partition } = state;
     this.#ports.hints.drop(partition.id, hint);
     if (request.type === 'write') return { type: 'unknown', partition: partition.id, detail };

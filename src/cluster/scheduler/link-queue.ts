@@ -42,7 +42,7 @@ const lightRequestsMax = 16;
 
 export class LinkQueue {
   readonly #options: LinkQueueOptions;
-  readonly #links = new Map<NodeId, Link>();
+  readonly #links = new Map<NodeId, PeerLinkQueue>();
 
   constructor(options: LinkQueueOptions) {
     this.#options = options;
@@ -77,14 +77,14 @@ export class LinkQueue {
     return Math.max(1, Math.ceil((bytes * requestsMax) / peerQueueBytesMax));
   }
 
-  #linkTo(peer: NodeId): Link {
+  #linkTo(peer: NodeId): PeerLinkQueue {
     let link = this.#links.get(peer);
-    if (link === undefined) this.#links.set(peer, (link = new Link(peer, this.#options)));
+    if (link === undefined) this.#links.set(peer, (link = new PeerLinkQueue(peer, this.#options)));
     return link;
   }
 }
 
-class Link {
+class PeerLinkQueue {
   readonly #queue: StepQueue;
   readonly #reserveMax: number;
   /** Counts only the requests that wait or use the reserve, so that a link with free places keeps no accounts. */

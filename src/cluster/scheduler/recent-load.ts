@@ -4,12 +4,12 @@
  */
 import type { Account } from './account.ts';
 
-interface Tally {
+interface CostTally {
   cost: number;
 }
 
-interface OwnerTally extends Tally {
-  readonly clients: Map<string, Tally>;
+interface OwnerTally extends CostTally {
+  readonly clients: Map<string, CostTally>;
 }
 
 /** A caller is light below this fraction of an equal share. The members of a crowd differ by less. */

@@ -11,7 +11,7 @@ import { FairQueue, type FairItem } from './fair-queue.ts';
 import type { Pace } from './pace.ts';
 
 /** Exactly one of `start` and `refuse` is called, once. */
-export interface Step {
+export interface ScheduledStep {
   readonly account: Account;
   readonly cost: number;
   /** Monotonic ms. The step is refused if it has not started by then. */
@@ -49,7 +49,7 @@ export interface QueueReadings {
 }
 
 export interface WaitingStep extends FairItem {
-  readonly step: Step;
+  readonly step: ScheduledStep;
   readonly since: number;
   readonly cancelTimer: () => void;
 }
@@ -97,7 +97,7 @@ export class StepQueue {
     return true;
   }
 
-  wait(step: Step): void {
+  wait(step: ScheduledStep): void {
     const { clock, explain } = this.#options;
     const { account, giveUpAt } = step;
     const since = clock.monotonicMs();

@@ -21,7 +21,7 @@ const longFlushWrites = 64;
 /** A long flush alone never lowers the limit below this. It may be a stall, in which retries gain nothing. */
 const longFlushInFlightMin = 128;
 
-interface Sample {
+interface FlushSample {
   /** The total duration of its flushes. */
   ms: number;
   /** The values of `#completed` at which the sample starts and ends. */
@@ -54,7 +54,7 @@ export class WriteAdmission {
   #turnAt = -Infinity;
   #turnBeforeAt = -Infinity;
   /** Undefined while writes do not queue. */
-  #sample: Sample | undefined;
+  #sample: FlushSample | undefined;
   /** Flush time per write in ms, oldest first. */
   readonly #samples: number[] = [];
   #medianMs = 0;
@@ -172,7 +172,7 @@ export class WriteAdmission {
     this.#sample = { ms: 0, completedAtStart: this.#completed, completedAtEnd: this.#completed + writes };
   }
 
-  #maybeEndSample({ ms, completedAtStart, completedAtEnd }: Sample): void {
+  #maybeEndSample({ ms, completedAtStart, completedAtEnd }: FlushSample): void {
     if (this.#completed < completedAtEnd) return;
     this.#beginSample();
     this.#samples.push(ms / (this.#completed - completedAtStart));

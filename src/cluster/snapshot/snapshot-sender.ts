@@ -11,10 +11,10 @@ import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { SnapshotProgress } from '../../core/ports/snapshot.ts';
 import type { StateSnapshot } from '../../core/ports/storage.ts';
 import { SnapshotTransfer } from './snapshot-transfer.ts';
-import type { SnapshotOutcome, SnapshotTarget, TransferPorts } from './transfer-link.ts';
+import type { SnapshotOutcome, SnapshotTarget, SnapshotTransferPorts } from './transfer-link.ts';
 import { crawlMs, hasFreeTransferSlot, type TransferSlotHolder } from './transfer-slots.ts';
 
-export interface SnapshotSenderOptions extends Omit<TransferPorts, 'rate' | 'onStaged'> {
+export interface SnapshotSenderOptions extends Omit<SnapshotTransferPorts, 'rate' | 'onStaged'> {
   /** Opens a consistent view of the durable state. The sender closes it. */
   readonly openSnapshot: (partition: PartitionId) => StateSnapshot;
   /** Whether the receiver is still a follower, and the leader does not know it to have the entry at `index`. */
@@ -35,7 +35,7 @@ export interface SnapshotSending {
   readonly bytes: number | undefined;
 }
 
-interface Sending {
+interface SnapshotSend {
   readonly target: SnapshotTarget;
   readonly onEnded: (outcome: SnapshotOutcome) => void;
   state: SendingState;
@@ -51,9 +51,9 @@ const cancelled: SnapshotOutcome = { type: 'cancelled' };
 
 export class SnapshotSender {
   readonly #options: SnapshotSenderOptions;
-  readonly #ports: TransferPorts;
+  readonly #ports: SnapshotTransferPorts;
   /** In order of request, and at most one per replica. */
-  readonly #sendings = new Map<string, Sending>();
+  readonly #sendings = new Map<string, SnapshotSend>();
   readonly #kept: KeptSnapshots;
   /** Includes released snapshots until storage has closed them. */
   readonly #open = new Set<HeldSnapshot>();
@@ -192,7 +192,7 @@ export class SnapshotSender {
     return holders;
   }
 
-  #start(sending: Sending): void {
+  #start(sending: SnapshotSend): void {
     const { target } = sending;
     let held: HeldSnapshot;
     try {
@@ -215,7 +215,7 @@ export class SnapshotSender {
     return held;
   }
 
-  #ended(sending: Sending, held: HeldSnapshot, outcome: SnapshotOutcome): void {
+  #ended(sending: SnapshotSend, held: HeldSnapshot, outcome: SnapshotOutcome): void {
     if (outcome.type === 'failed') this.#unresponsive.add(sending.target.to.nodeId);
     else this.#unresponsive.delete(sending.target.to.nodeId);
     switch (outcome.type) {
@@ -244,7 +244,7 @@ export class SnapshotSender {
     }
   }
 
-  #pause(sending: Sending, outcome: SnapshotOutcome): void {
+  #pause(sending: SnapshotSend, outcome: SnapshotOutcome): void {
     const { clock, limits } = this.#options;
     const cancelTimer = clock.after(limits.retryDelayMs, () => {
       this.#sendings.delete(keyOf(sending.target));
@@ -254,7 +254,7 @@ export class SnapshotSender {
   }
 
   /** Removes the transfer in any phase. The caller must call `onEnded`. */
-  #abandon(sending: Sending): void {
+  #abandon(sending: SnapshotSend): void {
     const { target, state } = sending;
     this.#sendings.delete(keyOf(target));
     if (state.type === 'pausing') state.cancelTimer();

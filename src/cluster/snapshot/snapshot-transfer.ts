@@ -11,17 +11,22 @@ import {
   type SnapshotBegin,
   type SnapshotEnd,
 } from './snapshot-messages.ts';
-import { TransferLink, type SnapshotOutcome, type SnapshotTarget, type TransferPorts } from './transfer-link.ts';
+import {
+  TransferLink,
+  type SnapshotOutcome,
+  type SnapshotTarget,
+  type SnapshotTransferPorts,
+} from './transfer-link.ts';
 
 const cancelled: SnapshotOutcome = { type: 'cancelled' };
 
 export class SnapshotTransfer {
-  readonly #ports: TransferPorts;
+  readonly #ports: SnapshotTransferPorts;
   readonly #held: HeldSnapshot;
   readonly #link: TransferLink;
   #stream: ChunkStream | undefined;
 
-  constructor(ports: TransferPorts, target: SnapshotTarget, held: HeldSnapshot) {
+  constructor(ports: SnapshotTransferPorts, target: SnapshotTarget, held: HeldSnapshot) {
     this.#ports = ports;
     this.#held = held;
     this.#link = new TransferLink(ports, target, held.index);

@@ -30,7 +30,7 @@ export type SnapshotOutcome =
   | { readonly type: 'unreadable'; readonly error: unknown }
   | { readonly type: 'cancelled' };
 
-export interface TransferPorts extends Caller {
+export interface SnapshotTransferPorts extends Caller {
   readonly clock: Clock;
   readonly limits: TransferLimits;
   readonly roundTripMs: (to: NodeId) => number | undefined;
@@ -48,11 +48,11 @@ type NoResponse = Extract<SnapshotOutcome, { type: 'failed' | 'cancelled' }>;
 export class TransferLink {
   readonly id: SnapshotId;
   readonly throughput: Throughput;
-  readonly #ports: TransferPorts;
+  readonly #ports: SnapshotTransferPorts;
   readonly #node: NodeId;
   #cancelled = false;
 
-  constructor(ports: TransferPorts, { partition, from, to, term }: SnapshotTarget, index: LogIndex) {
+  constructor(ports: SnapshotTransferPorts, { partition, from, to, term }: SnapshotTarget, index: LogIndex) {
     this.id = { partition, from, to: to.replicaId, term, index };
     this.throughput = new Throughput(ports.clock, ports.limits);
     this.#ports = ports;

@@ -11,8 +11,8 @@ import type { Schema } from '../../network/rpc/rpc.ts';
 import type { Infer } from '../../network/rpc/schema.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 import { isUnanswered, type LeaderCall, type LeaderCallArgs, type LeaderCalls } from '../routing/leader-calls.ts';
-import type { Leadership, Leaderships } from './leadership.ts';
-import { readRows, removalOf, rowsPerEntryMax, type PageSize, type RowCursor, type RowPage } from './rows.ts';
+import type { SplitLeadership, SplitLeaderships } from './leadership.ts';
+import { readRows, removalOf, rowsPerEntryMax, type RowPageSize, type RowCursor, type SplitRowPage } from './rows.ts';
 
 export type ChildStep = Extract<SplitStep, { step: 'reset' | 'load' | 'open' }>;
 
@@ -32,19 +32,19 @@ export type ChildState = Infer<typeof childStateSchema>;
 
 /** The call may be repeated. */
 const blockedSchema = v.object({ type: v.literal('blocked'), detail: v.string() });
-export type Blocked = Infer<typeof blockedSchema>;
+export type ChildCallBlocked = Infer<typeof blockedSchema>;
 
 const stepRequestSchema = v.object({
   /** Safety: a command that cannot be decoded would stop every replica. */
   body: v.pipe(field.bytes, v.check(isChildStep)),
   ...parentStateSchema.entries,
 });
-type StepRequest = Infer<typeof stepRequestSchema>;
+type ChildStepRequest = Infer<typeof stepRequestSchema>;
 
 const cursorSchema: Schema<RowCursor> = v.object({ table: field.count, at: field.count, name: field.bytes });
 
 const leftoversRequestSchema = v.object({ attempt: field.count, from: cursorSchema });
-type LeftoversRequest = Infer<typeof leftoversRequestSchema>;
+type ChildLeftoversRequest = Infer<typeof leftoversRequestSchema>;
 
 const leftoversSchema = v.object({
   type: v.literal('rows'),
@@ -59,10 +59,10 @@ type Leftovers = Infer<typeof leftoversSchema>;
 
 export class ChildCalls {
   readonly #calls: LeaderCalls;
-  readonly #step: LeaderCall<StepRequest, ChildState | Blocked>;
-  readonly #leftovers: LeaderCall<LeftoversRequest, Leftovers | Blocked>;
+  readonly #step: LeaderCall<ChildStepRequest, ChildState | ChildCallBlocked>;
+  readonly #leftovers: LeaderCall<ChildLeftoversRequest, Leftovers | ChildCallBlocked>;
 
-  constructor(calls: LeaderCalls, leaderships: Leaderships, entryBytes: number) {
+  constructor(calls: LeaderCalls, leaderships: SplitLeaderships, entryBytes: number) {
     const page = { limit: rowsPerEntryMax, bytesMax: entryBytes };
     this.#calls = calls;
     this.#step = {
@@ -85,16 +85,16 @@ export class ChildCalls {
     this.#calls.register(server, this.#leftovers);
   }
 
-  step(partition: PartitionId, request: StepRequest, deadlineAt: number): Promise<ChildState | Blocked> {
+  step(partition: PartitionId, request: ChildStepRequest, deadlineAt: number): Promise<ChildState | ChildCallBlocked> {
     return this.#ask(this.#step, { partition, payload: request, deadlineAt });
   }
 
   /** A page of the removals that undo what earlier attempts have loaded. */
   async leftovers(
     partition: PartitionId,
-    request: LeftoversRequest,
+    request: ChildLeftoversRequest,
     deadlineAt: number,
-  ): Promise<(RowPage & { readonly type: 'rows' }) | Blocked> {
+  ): Promise<(SplitRowPage & { readonly type: 'rows' }) | ChildCallBlocked> {
     const response = await this.#ask(this.#leftovers, { partition, payload: request, deadlineAt });
     if (response.type === 'blocked') return response;
     return { type: 'rows', rows: rowsIn(response.body) ?? [], next: response.next ?? undefined };
@@ -103,7 +103,7 @@ export class ChildCalls {
   async #ask<Payload extends Fields, Reply extends Fields>(
     call: LeaderCall<Payload, Reply>,
     args: LeaderCallArgs<Payload>,
-  ): Promise<Reply | Blocked> {
+  ): Promise<Reply | ChildCallBlocked> {
     const response = await this.#calls.ask(call, args);
     return isUnanswered(response) ? blocked(`no leader of partition ${args.partition} responds`) : response;
   }
@@ -114,10 +114,10 @@ export class ChildCalls {
  * steps only when it opens, because the parent may lose time until then, and would give later keys earlier times.
  */
 async function takeStep(
-  { replica, propose, check }: Leadership,
-  { body, incarnation, logTime }: StepRequest,
+  { replica, propose, check }: SplitLeadership,
+  { body, incarnation, logTime }: ChildStepRequest,
   deadlineAt: number,
-): Promise<ChildState | Blocked | undefined> {
+): Promise<ChildState | ChildCallBlocked | undefined> {
   const { isOpen } = replica.range();
   const generation = (): number => replica.configuration().configuration.generation;
   if (!isOpen && generation() < incarnation) {
@@ -138,17 +138,17 @@ async function takeStep(
 
 /** No quorum is needed: once the attempt's `reset` is applied, only that attempt adds rows. */
 async function listLeftovers(
-  child: Leadership,
-  { attempt, from }: LeftoversRequest,
-  page: PageSize,
-): Promise<Leftovers | Blocked> {
+  child: SplitLeadership,
+  { attempt, from }: ChildLeftoversRequest,
+  page: RowPageSize,
+): Promise<Leftovers | ChildCallBlocked> {
   if (child.replica.range().attempt < attempt) return blocked("the child's leader lags behind");
   const { rows, next } = await readRows(child, from, page);
   const body = encodeCommand({ type: 'split', step: 'load', attempt, loads: 0, rows: rows.map(removalOf) });
   return { type: 'rows', body, next: next ?? null };
 }
 
-function blocked(detail: string): Blocked {
+function blocked(detail: string): ChildCallBlocked {
   return { type: 'blocked', detail };
 }
 

@@ -13,7 +13,7 @@ export interface LeadershipPorts {
 }
 
 /** The step may still be applied. */
-export interface StepFailure {
+export interface SplitStepFailure {
   readonly type: 'failed';
   readonly detail: string;
 }
@@ -22,16 +22,16 @@ export interface StepFailure {
  * Safety: call `check` after every await, before the replica is read. Within its term a leader installs no snapshot, so
  * its state changes only by the entries that it applies.
  */
-export interface Leadership extends RowSource {
+export interface SplitLeadership extends RowSource {
   readonly replica: Replica;
-  readonly propose: (body: Buffer, deadlineAt: number) => Promise<SplitResult | StepFailure>;
+  readonly propose: (body: Buffer, deadlineAt: number) => Promise<SplitResult | SplitStepFailure>;
 }
 
 class LeadershipEnded extends Error {
   override readonly name = 'LeadershipEnded';
 }
 
-export class Leaderships {
+export class SplitLeaderships {
   readonly #ports: LeadershipPorts;
   #isStopped = false;
 
@@ -46,7 +46,7 @@ export class Leaderships {
   /** Resolves with undefined if this node does not lead the partition, or ceases to. Never rejects. */
   async run<Result>(
     partition: PartitionId,
-    work: (leadership: Leadership) => Promise<Result>,
+    work: (leadership: SplitLeadership) => Promise<Result>,
   ): Promise<Result | undefined> {
     const { replicas, storage, onFailure } = this.#ports;
     const replica = replicas.replica(partition);
@@ -57,7 +57,7 @@ export class Leaderships {
     const check = (): void => {
       if (isOver()) throw new LeadershipEnded();
     };
-    const propose: Leadership['propose'] = async (body, deadlineAt) => {
+    const propose: SplitLeadership['propose'] = async (body, deadlineAt) => {
       const outcome = await replicas.execute(partition, { type: 'write', partition, body, term }, deadlineAt);
       if (outcome.type === 'done' && outcome.result.type === 'split') return outcome.result;
       check();

@@ -11,8 +11,8 @@ import type { GroupMembers } from '../admin/group-members.ts';
 import type { NodeLevels } from '../features/node-levels.ts';
 import type { PartitionDescriptor } from '../map/descriptors.ts';
 import type { LiveMap } from '../map/live-map.ts';
-import type { Blocked, ChildCalls, ChildState, ChildStep } from './child-calls.ts';
-import type { Leadership, LeadershipPorts } from './leadership.ts';
+import type { ChildCallBlocked, ChildCalls, ChildState, ChildStep } from './child-calls.ts';
+import type { SplitLeadership, LeadershipPorts } from './leadership.ts';
 import { SplitProgress } from './progress.ts';
 import type { SpareSpace } from './space.ts';
 import { StepTime } from './step-time.ts';
@@ -60,13 +60,13 @@ const retryMs = 200;
 
 /** Every method that waits throws once the leadership has ended. */
 export class Parent {
-  readonly leadership: Leadership;
+  readonly leadership: SplitLeadership;
   readonly ports: ParentPorts;
   readonly status: SplitProgress;
   readonly stepTime: StepTime;
   readonly #interruptions: (() => boolean)[] = [];
 
-  constructor(leadership: Leadership, ports: ParentPorts) {
+  constructor(leadership: SplitLeadership, ports: ParentPorts) {
     this.leadership = leadership;
     this.ports = ports;
     this.stepTime = new StepTime(ports.limits.stepTimeoutMs);
@@ -128,7 +128,7 @@ export class Parent {
 
   /** Proposes a step to the parent until it is applied. */
   propose(step: SplitStep): Promise<SplitResult> {
-    const proposeOnce = async (): Promise<SplitResult | Blocked> => {
+    const proposeOnce = async (): Promise<SplitResult | ChildCallBlocked> => {
       const result = await this.leadership.propose(encodeCommand({ type: 'split', ...step }), this.deadline());
       return result.type === 'failed' ? { type: 'blocked', detail: result.detail } : result;
     };
@@ -148,7 +148,7 @@ export class Parent {
     const { timeoutMs } = this.stepTime;
     const replies = steps.map((step, at) => this.#sendOnce(child, step, this.deadline() + (at * timeoutMs) / 4));
     for (let at = 0; ; at += 1) {
-      const pending = replies[at] as Promise<ChildState | Blocked>;
+      const pending = replies[at] as Promise<ChildState | ChildCallBlocked>;
       // The later steps also wait for those before them.
       const reply = await this.#checking(at === 0 ? this.#timed(pending) : pending);
       this.check();
@@ -160,7 +160,7 @@ export class Parent {
     }
   }
 
-  async retry<Reply extends { readonly type: string }>(call: () => Promise<Reply | Blocked>): Promise<Reply> {
+  async retry<Reply extends { readonly type: string }>(call: () => Promise<Reply | ChildCallBlocked>): Promise<Reply> {
     for (;;) {
       const reply = await this.#checking(call());
       this.check();
@@ -194,7 +194,7 @@ export class Parent {
     }
   }
 
-  #sendOnce(child: PartitionId, step: ChildStep, deadlineAt: number): Promise<ChildState | Blocked> {
+  #sendOnce(child: PartitionId, step: ChildStep, deadlineAt: number): Promise<ChildState | ChildCallBlocked> {
     const { replica } = this.leadership;
     const body = encodeCommand({ type: 'split', ...step });
     // Safety: an entry that no frame can carry would stall the child for good.
@@ -211,6 +211,6 @@ export class Parent {
   }
 }
 
-function isBlocked(reply: { readonly type: string }): reply is Blocked {
+function isBlocked(reply: { readonly type: string }): reply is ChildCallBlocked {
   return reply.type === 'blocked';
 }

@@ -23,13 +23,13 @@ export interface RowCursor extends TimePosition {
   readonly table: number;
 }
 
-export interface RowPage {
+export interface SplitRowPage {
   readonly rows: readonly SplitRow[];
   /** Undefined after the last page. */
   readonly next: RowCursor | undefined;
 }
 
-export interface PageSize {
+export interface RowPageSize {
   readonly limit: number;
   readonly bytesMax: number;
 }
@@ -49,7 +49,7 @@ const rowOverheadBytes = 48;
  * Returns about `bytesMax`, and at least one row if any is left. The pages include every row that exists and is unchanged
  * from the first to the last of them. Rejects if the storage does.
  */
-export async function readRows(source: RowSource, from: RowCursor, size: PageSize): Promise<RowPage> {
+export async function readRows(source: RowSource, from: RowCursor, size: RowPageSize): Promise<SplitRowPage> {
   for (let cursor = from; cursor.table < tables.length; cursor = { ...firstRow, table: cursor.table + 1 }) {
     const { rows, next } = await (cursor.table === 0 ? readValues : readIndexed)(source, cursor, size);
     if (rows.length > 0 || next !== undefined) return { rows, next: next ?? { ...firstRow, table: cursor.table + 1 } };
@@ -60,8 +60,8 @@ export async function readRows(source: RowSource, from: RowCursor, size: PageSiz
 async function readValues(
   { partition, storage, check }: RowSource,
   cursor: RowCursor,
-  { limit, bytesMax }: PageSize,
-): Promise<RowPage> {
+  { limit, bytesMax }: RowPageSize,
+): Promise<SplitRowPage> {
   const range = { from: cursor.name, to: undefined, reverse: false, keysOnly: false, limit, bytesMax };
   const { values, moreAfter } = await storage.values(partition, {
     ...range,
@@ -77,8 +77,8 @@ async function readValues(
 async function readIndexed(
   { partition, storage, check }: RowSource,
   cursor: RowCursor,
-  { limit, bytesMax }: PageSize,
-): Promise<RowPage> {
+  { limit, bytesMax }: RowPageSize,
+): Promise<SplitRowPage> {
   const table = tables[cursor.table];
   const range = { after: cursor, through: Infinity, limit, isBulk: true };
   const positions = await (table === 'idempotency'

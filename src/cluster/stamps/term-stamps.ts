@@ -49,17 +49,17 @@ interface StampCheck {
   readonly settle: (isSame: boolean) => void;
 }
 
-interface Round {
+interface StampRound {
   readonly number: number;
   readonly checks: readonly StampCheck[];
   ticks: number;
 }
 
-interface Peer {
+interface PeerStampChecks {
   /** The checks that were added since the last request. */
   unsent: StampCheck[];
   /** Oldest first. */
-  rounds: Round[];
+  rounds: StampRound[];
   /** A request to this peer has timed out, and no response has arrived since. */
   isLate: boolean;
 }
@@ -74,7 +74,7 @@ export class TermStamps implements TermStampService {
   /** Owned by the drive loop. */
   isWaiting = false;
   readonly #options: TermStampsOptions;
-  readonly #peers = new Map<NodeId, Peer>();
+  readonly #peers = new Map<NodeId, PeerStampChecks>();
   #current: number;
   #round = 0;
   #settled: { readonly check: StampCheck; readonly isSame: boolean }[] = [];
@@ -160,7 +160,7 @@ export class TermStamps implements TermStampService {
     for (const { check } of settled) check.settle(false);
   }
 
-  #peer(nodeId: NodeId): Peer {
+  #peer(nodeId: NodeId): PeerStampChecks {
     let peer = this.#peers.get(nodeId);
     if (peer === undefined) this.#peers.set(nodeId, (peer = { unsent: [], rounds: [], isLate: false }));
     return peer;
@@ -173,7 +173,7 @@ export class TermStamps implements TermStampService {
     transport.flush();
   }
 
-  #sendRound(nodeId: NodeId, peer: Peer): void {
+  #sendRound(nodeId: NodeId, peer: PeerStampChecks): void {
     this.#round += 1;
     if (peer.unsent.length > 0) peer.rounds.push({ number: this.#round, checks: peer.unsent, ticks: 0 });
     peer.unsent = [];
@@ -181,7 +181,7 @@ export class TermStamps implements TermStampService {
     transport.send(nodeId, noPartition, { type: 'TermStampRequest', startCount, round: this.#round });
   }
 
-  #takeResponse(peer: Peer, { round, termStamp }: TermStampResponse): void {
+  #takeResponse(peer: PeerStampChecks, { round, termStamp }: TermStampResponse): void {
     peer.isLate = false;
     let count = 0;
     for (const { number, checks } of peer.rounds) {
@@ -194,7 +194,7 @@ export class TermStamps implements TermStampService {
     this.#options.wake();
   }
 
-  #giveUp(peer: Peer): void {
+  #giveUp(peer: PeerStampChecks): void {
     const checks = [...peer.rounds.flatMap((round) => round.checks), ...peer.unsent];
     peer.rounds = [];
     peer.unsent = [];

@@ -1,8 +1,8 @@
 /** Says how many more node failures the cluster survives. The group with the fewest spare voters decides. */
-import { describePartitions, outageWithout, survivalOf, type Layout } from '../../topology/survival.ts';
+import { describePartitions, outageWithout, survivalOf, type SurvivalLayout } from '../../topology/survival.ts';
 import { plural } from '../format.ts';
 
-export function describeTolerance(layout: Layout): string {
+export function describeTolerance(layout: SurvivalLayout): string {
   const { nodes, partitions } = layout;
   if (outageWithout(layout, new Set()).metadata) return 'The metadata group has lost its quorum.';
   const survived = survivalOf(layout).nodes;

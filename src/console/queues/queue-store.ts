@@ -3,7 +3,7 @@
  * have one character for each byte here. A queue's own keys are ASCII, and a namespace may be any bytes.
  */
 import type { ResponseBody } from '../../api/schemas.ts';
-import type { KeyRange, PageRequest, QueueStore, StoredEntry } from '../../libraries/queue/jobs/port.ts';
+import type { QueueKeyRange, QueuePageRequest, QueueStore, StoredEntry } from '../../libraries/queue/jobs/port.ts';
 import { nodeNow, requestJson } from '../api/http.ts';
 import { scanPage } from '../api/scan.ts';
 import { bytesOf, keyFromBase64, keyFromJson, keyFromText, type Key } from '../keys/key.ts';
@@ -16,7 +16,7 @@ export function queueStore(namespace: Key, signal?: AbortSignal): QueueStore {
   const storedKey = (key: string): Key => (namespace + key.replaceAll(/[^\0-\xff]/gu, keyFromText)) as Key;
   const read = <Body>(path: string): Promise<Body> => withPollLimit(() => requestJson<Body>(path, { signal }));
 
-  function queryOf(range: KeyRange & { readonly after?: string; readonly delimiter?: string }): URLSearchParams {
+  function queryOf(range: QueueKeyRange & { readonly after?: string; readonly delimiter?: string }): URLSearchParams {
     const query = new URLSearchParams();
     for (const name of ['prefix', 'start', 'end', 'after'] as const) {
       const key = range[name];
@@ -27,7 +27,7 @@ export function queueStore(namespace: Key, signal?: AbortSignal): QueueStore {
   }
 
   /** A node may end a page early, so this asks until it has `limit` items. */
-  async function scan(request: PageRequest, keysOnly: boolean): Promise<StoredEntry[]> {
+  async function scan(request: QueuePageRequest, keysOnly: boolean): Promise<StoredEntry[]> {
     const query = queryOf(request);
     query.set('keys_only', String(keysOnly));
     const entries: StoredEntry[] = [];

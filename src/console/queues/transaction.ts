@@ -6,7 +6,7 @@
  */
 import type { ResponseBody } from '../../api/schemas.ts';
 import { hasCode } from '../../client/flotilla-error.ts';
-import type { KeyRange, QueueStore, QueueTx, StoredValue } from '../../libraries/queue/jobs/port.ts';
+import type { QueueKeyRange, QueueStore, QueueTx, StoredValue } from '../../libraries/queue/jobs/port.ts';
 import { errorCode, nodeNow, requestJson } from '../api/http.ts';
 import type { Key } from '../keys/key.ts';
 
@@ -60,7 +60,7 @@ class BufferedTx implements QueueTx {
   }
 
   /** The queue's transitions need neither their own writes here, nor a comparison of the range. */
-  async *scan(range: KeyRange & { readonly limit: number }): AsyncGenerator<{ readonly keyText: string }> {
+  async *scan(range: QueueKeyRange & { readonly limit: number }): AsyncGenerator<{ readonly keyText: string }> {
     for (const keyText of await this.#source.store.keys(range)) yield { keyText };
   }
 

@@ -5,7 +5,7 @@
 import { asBuffer, prefixEnd, successor } from '../../base/bytes.ts';
 import type { Folding } from './types.ts';
 
-interface Span {
+interface DirectedKeyRange {
   readonly from: Uint8Array;
   readonly to: Uint8Array | undefined;
   readonly reverse: boolean;
@@ -24,17 +24,17 @@ export function isInFolder(key: Uint8Array, folder: Buffer | undefined): boolean
 }
 
 /** The rest of a range after `key`, in the direction of reading. */
-export function afterKey<Range extends Span>(range: Range, key: Uint8Array): Range {
+export function afterKey<Range extends DirectedKeyRange>(range: Range, key: Uint8Array): Range {
   return range.reverse ? { ...range, to: Buffer.from(key) } : { ...range, from: successor(key) };
 }
 
 /** The rest of a range after all keys of `folder`, in the direction of reading. It may be empty. */
-export function afterFolder<Range extends Span>(range: Range, folder: Buffer): Range {
+export function afterFolder<Range extends DirectedKeyRange>(range: Range, folder: Buffer): Range {
   if (range.reverse) return afterKey(range, folder);
   const end = prefixEnd(folder);
   return end === undefined ? { ...range, from: folder, to: folder } : { ...range, from: end };
 }
 
-export function isEmptyRange({ from, to }: Pick<Span, 'from' | 'to'>): boolean {
+export function isEmptyRange({ from, to }: Pick<DirectedKeyRange, 'from' | 'to'>): boolean {
   return to !== undefined && Buffer.compare(from, to) >= 0;
 }

@@ -4,7 +4,7 @@ import type { EntryEffects } from './entry-effects.ts';
 import { containsKey, neverSplit, ownsKey, type RangeRecord } from './range-record.ts';
 import type { StateReader, StateWrite } from './types.ts';
 
-type Outcome = ReturnType<EntryEffects['outcome']>;
+type EffectsOutcome = ReturnType<EntryEffects['outcome']>;
 
 /** Sweeps and lease cleanups may name moved keys, because they only remove rows that are still stored here. */
 export function servesCommand(range: RangeRecord, command: Command): boolean {
@@ -18,7 +18,7 @@ export function servesCommand(range: RangeRecord, command: Command): boolean {
  * Removing a moved key here is no change for watchers, because the child has it. It only lowers the count of the rows
  * that are left. `reader` shows the state before the entry.
  */
-export function withoutMovedKeys(range: RangeRecord, reader: StateReader, outcome: Outcome): Outcome {
+export function withoutMovedKeys(range: RangeRecord, reader: StateReader, outcome: EffectsOutcome): EffectsOutcome {
   const removed = outcome.writes.flatMap((write) =>
     write.type === 'delete' && !containsKey(range, write.key) ? write.key : [],
   );

@@ -127,10 +127,10 @@ function rejectAppend(member: Member, request: AppendEntriesRequest): void {
   respond(member, request.from, { success: false, index: request.prevLogIndex, hintIndex, hintTerm });
 }
 
-type Outcome = Pick<AppendEntriesResponse, 'success' | 'index' | 'hintIndex' | 'hintTerm'>;
+type AppendOutcome = Pick<AppendEntriesResponse, 'success' | 'index' | 'hintIndex' | 'hintTerm'>;
 
 /** A success waits until the entries up to `index` are durable, even if the request was a duplicate. */
-function respond(member: Member, to: ReplicaId, { success, index, hintIndex, hintTerm }: Outcome): void {
+function respond(member: Member, to: ReplicaId, { success, index, hintIndex, hintTerm }: AppendOutcome): void {
   const { replicaId: from, hardState } = member;
   const term = hardState.currentTerm;
   const response = { type: 'AppendEntriesResponse', from, to, term, success, index, hintIndex, hintTerm } as const;

@@ -286,13 +286,13 @@ export function snapshotEnded(member: Member, role: Leader, replica: ReplicaId):
   role.replicationDue = true;
 }
 
-interface Sending {
+interface OutgoingAppend {
   readonly to: ReplicaId;
   readonly progress: Progress;
   readonly entries: readonly Entry[];
 }
 
-function sendEntries(member: Member, { to, progress, entries }: Sending): void {
+function sendEntries(member: Member, { to, progress, entries }: OutgoingAppend): void {
   const { nextIndex } = progress;
   sendAppend(member, { to, progress, entries });
   let bodyBytes = 0;
@@ -300,7 +300,7 @@ function sendEntries(member: Member, { to, progress, entries }: Sending): void {
   progress.sent((nextIndex + entries.length - 1) as LogIndex, bodyBytes);
 }
 
-function sendAppend(member: Member, { to, progress, entries }: Sending): void {
+function sendAppend(member: Member, { to, progress, entries }: OutgoingAppend): void {
   const { log, hardState, commitIndex, replicaId: from } = member;
   const prevLogIndex = (progress.nextIndex - 1) as LogIndex;
   const prevLogTerm = log.term(prevLogIndex);

@@ -8,7 +8,7 @@
 import { appended, emptyList } from '../../base/lists.ts';
 import type { LogIndex, ReadState, ReplicaId } from './types.ts';
 
-interface Round {
+interface ReadIndexRound {
   readonly number: number;
   readonly reads: readonly ReadState[];
 }
@@ -21,7 +21,7 @@ export class ReadRounds {
   /** Reads that have an index but no round yet. */
   #unsent: ReadState[] = emptyList();
   /** Unconfirmed rounds, oldest first. Confirming a round also confirms the earlier ones. */
-  #sent: Round[] = emptyList();
+  #sent: ReadIndexRound[] = emptyList();
   #newest = 0;
 
   /** The newest round that was sent. Rounds start at 1, so that 0 in a heartbeat confirms nothing. */

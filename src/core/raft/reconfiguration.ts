@@ -10,10 +10,14 @@ import { membersOf } from './configuration.ts';
 import { findProgress, type Leader, type Member } from './member.ts';
 import { type ChangeResult, type Configuration, type ConfigurationChange, noReplica, type ReplicaId } from './types.ts';
 
-type Planned = { readonly type: 'planned'; readonly configuration: Configuration };
-type Refused = Extract<ChangeResult, { readonly type: 'refused' }>;
+type PlannedConfiguration = { readonly type: 'planned'; readonly configuration: Configuration };
+type ReconfigurationRefused = Extract<ChangeResult, { readonly type: 'refused' }>;
 
-export function planChange(member: Member, role: Leader, change: ConfigurationChange): Planned | Refused {
+export function planChange(
+  member: Member,
+  role: Leader,
+  change: ConfigurationChange,
+): PlannedConfiguration | ReconfigurationRefused {
   const { index, configuration } = member.configurations.newest;
   if (role.transfer !== undefined) return refused('a leadership transfer is in progress');
   if (member.commitIndex < role.termStartIndex) return refused('no entry of this term is committed yet');
@@ -32,7 +36,7 @@ export function planChange(member: Member, role: Leader, change: ConfigurationCh
   }
 }
 
-function addLearner(configuration: Configuration, host: string): Planned | Refused {
+function addLearner(configuration: Configuration, host: string): PlannedConfiguration | ReconfigurationRefused {
   if ([...configuration.hosts.values()].includes(host)) return refused(`${host} has a replica already`);
   const id = (configuration.replicaIdMax + 1) as ReplicaId;
   return planned({
@@ -43,12 +47,16 @@ function addLearner(configuration: Configuration, host: string): Planned | Refus
   });
 }
 
-function removeLearner(configuration: Configuration, id: ReplicaId): Planned | Refused {
+function removeLearner(configuration: Configuration, id: ReplicaId): PlannedConfiguration | ReconfigurationRefused {
   if (!configuration.learners.includes(id)) return refused(`replica ${id} is not a learner`);
   return planned(pruneHosts({ ...configuration, learners: configuration.learners.filter((other) => other !== id) }));
 }
 
-function changeVoters(member: Member, role: Leader, voters: readonly ReplicaId[]): Planned | Refused {
+function changeVoters(
+  member: Member,
+  role: Leader,
+  voters: readonly ReplicaId[],
+): PlannedConfiguration | ReconfigurationRefused {
   const { configuration } = member.membership;
   if (voters.length === 0) return refused('a group needs at least one voter');
   const added = voters.filter((id) => !configuration.voters.includes(id));
@@ -93,10 +101,10 @@ function pruneHosts(configuration: Configuration): Configuration {
   return { ...configuration, hosts };
 }
 
-function planned(configuration: Configuration): Planned {
+function planned(configuration: Configuration): PlannedConfiguration {
   return { type: 'planned', configuration };
 }
 
-function refused(reason: string): Refused {
+function refused(reason: string): ReconfigurationRefused {
   return { type: 'refused', reason };
 }

@@ -37,7 +37,7 @@ export interface RateLimitHits {
 }
 
 /** Structural, so that a store from `flotilla` fits the adapter of `flotilla-client`. */
-type Calls = Pick<Store, 'get' | 'increment' | 'delete' | 'scan'>;
+type RateLimitStoreCalls = Pick<Store, 'get' | 'increment' | 'delete' | 'scan'>;
 
 /** Where a limiter counts a client's hits. The entry may be that of a window that has ended. */
 interface Counter {
@@ -79,7 +79,7 @@ export class FlotillaRateLimitStore {
    * app.use('/login', rateLimit({ store: hits, windowMs: 60_000, limit: 5 }));
    * ```
    */
-  constructor(store: Calls, options: FlotillaRateLimitStoreOptions = {}) {
+  constructor(store: RateLimitStoreCalls, options: FlotillaRateLimitStoreOptions = {}) {
     this.#connection = connectionOn(store, 'FlotillaRateLimitStore');
     checkOptions(options, ['prefix']);
     this.#store = this.#connection.store;

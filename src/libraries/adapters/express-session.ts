@@ -30,9 +30,9 @@ export interface FlotillaSessionStoreOptions {
 }
 
 /** Structural, so that a store from `flotilla` fits the adapter of `flotilla-client`. */
-type Calls = Pick<Store, 'get' | 'touch' | 'txn' | 'scan' | 'count'>;
+type SessionStoreCalls = Pick<Store, 'get' | 'touch' | 'txn' | 'scan' | 'count'>;
 type Callback<Result = void> = (error: FlotillaError | null, result?: Result) => void;
-type Request = Parameters<expressSession.Store['createSession']>[0];
+type ExpressRequest = Parameters<expressSession.Store['createSession']>[0];
 
 /** The last time that a session object was loaded or saved. */
 interface Tracked {
@@ -72,7 +72,7 @@ export class FlotillaSessionStore extends expressSession.Store {
    * app.use(session({ store: sessions, secret: 'change me', resave: false, saveUninitialized: false }));
    * ```
    */
-  constructor(store: Calls, options: FlotillaSessionStoreOptions = {}) {
+  constructor(store: SessionStoreCalls, options: FlotillaSessionStoreOptions = {}) {
     super();
     this.#connection = connectionOn(store, 'FlotillaSessionStore');
     checkOptions(options, ['prefix', 'ttl']);
@@ -91,7 +91,7 @@ export class FlotillaSessionStore extends expressSession.Store {
   }
 
   /** The middleware calls this to turn the result of `get` into the object that it saves. */
-  override createSession(request: Request, data: SessionData): Session & SessionData {
+  override createSession(request: ExpressRequest, data: SessionData): Session & SessionData {
     const session = super.createSession(request, data);
     const tracked = this.#tracked.get(data);
     if (tracked !== undefined) this.#tracked.set(session, tracked);

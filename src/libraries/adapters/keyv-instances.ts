@@ -5,7 +5,7 @@
  * `namespace:` and it binds its own `iterator`, so those calls still identify it. Its `clear` does not, and is refused.
  */
 import { invalidArgument, type FlotillaError } from '../../client/flotilla-error.ts';
-import { keyv5Layout, Keyv6Layout, type Layout, type Place } from './keyv-layouts.ts';
+import { keyv5Layout, Keyv6Layout, type Layout, type KeyvKey } from './keyv-layouts.ts';
 import { warn } from './outage.ts';
 
 export interface Keyv5Instance {
@@ -68,7 +68,7 @@ export class KeyvInstances {
   }
 
   /** A key is stored where an adapter that is not shared would look for it. */
-  placeOf(key: string): Place {
+  placeOf(key: string): KeyvKey {
     if (!this.#isShared) return this.layout.placeOf(key, this.namespace);
     for (let end = key.lastIndexOf(':'); end > 0; end = key.lastIndexOf(':', end - 1)) {
       const namespace = key.slice(0, end);

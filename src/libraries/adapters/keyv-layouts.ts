@@ -4,7 +4,7 @@ import { BareKeys } from './keyv-bare-keys.ts';
 import { LegacyKeys, legacyPrefix } from './keyv-legacy-keys.ts';
 import type { KeyvRecords } from './keyv-records.ts';
 
-export interface Place {
+export interface KeyvKey {
   /** The key as Keyv passed it. */
   readonly given: string;
   readonly stored: string;
@@ -12,11 +12,11 @@ export interface Place {
 
 export interface Layout {
   /** `namespace` is the one that Keyv 5 has assigned. */
-  placeOf(key: string, namespace: string | undefined): Place;
-  read(records: KeyvRecords, places: readonly Place[]): Promise<(string | undefined)[]>;
-  write(records: KeyvRecords, place: Place, text: string, options: SetOptions): Promise<void>;
+  placeOf(key: string, namespace: string | undefined): KeyvKey;
+  read(records: KeyvRecords, places: readonly KeyvKey[]): Promise<(string | undefined)[]>;
+  write(records: KeyvRecords, place: KeyvKey, text: string, options: SetOptions): Promise<void>;
   /** Returns whether the key existed. */
-  delete(records: KeyvRecords, place: Place): Promise<boolean>;
+  delete(records: KeyvRecords, place: KeyvKey): Promise<boolean>;
   list(records: KeyvRecords, namespace: string | undefined): AsyncGenerator<[key: string, text: string]>;
   clear(records: KeyvRecords, namespace: string | undefined): Promise<void>;
 }
@@ -40,14 +40,14 @@ export class Keyv6Layout implements Layout {
   readonly bareKeys = new BareKeys();
   readonly #legacyKeys = new LegacyKeys();
 
-  placeOf(key: string): Place {
+  placeOf(key: string): KeyvKey {
     const end = key.indexOf(separator);
     const [namespace, rest] =
       end > 0 ? [key.slice(0, end), key.slice(end + separator.length)] : [defaultNamespace, key];
     return { given: key, stored: `${prefixOf(namespace)}${namespace}:${rest}` };
   }
 
-  async read(records: KeyvRecords, places: readonly Place[]): Promise<(string | undefined)[]> {
+  async read(records: KeyvRecords, places: readonly KeyvKey[]): Promise<(string | undefined)[]> {
     const [legacy, current] = await Promise.all([
       this.#readLegacy(records, places),
       records.getMany(places.map(({ stored }) => stored)),
@@ -56,7 +56,7 @@ export class Keyv6Layout implements Layout {
     return texts.map((text) => (text === undefined || hasExpired(text) ? undefined : text));
   }
 
-  async write(records: KeyvRecords, place: Place, text: string, options: SetOptions): Promise<void> {
+  async write(records: KeyvRecords, place: KeyvKey, text: string, options: SetOptions): Promise<void> {
     const [[legacy]] = await Promise.all([
       this.#readLegacy(records, [place]),
       looksNamespaced(place.given) ? this.bareKeys.add(records, place.given, options) : this.bareKeys.confirm(records),
@@ -66,7 +66,7 @@ export class Keyv6Layout implements Layout {
     await records.set(legacy === undefined ? place.stored : legacyPrefix + place.given, text, options);
   }
 
-  async delete(records: KeyvRecords, place: Place): Promise<boolean> {
+  async delete(records: KeyvRecords, place: KeyvKey): Promise<boolean> {
     // The legacy key goes last, so that a crash does not uncover an older value.
     const [[legacy], current] = await Promise.all([this.#readLegacy(records, [place]), records.take(place.stored)]);
     if (legacy !== undefined) await records.delete(legacyPrefix + place.given);
@@ -106,7 +106,7 @@ export class Keyv6Layout implements Layout {
     }
   }
 
-  #readLegacy(records: KeyvRecords, places: readonly Place[]): Promise<(string | undefined)[]> {
+  #readLegacy(records: KeyvRecords, places: readonly KeyvKey[]): Promise<(string | undefined)[]> {
     const keys = places.map(({ given }) => given);
     const [first = ''] = keys;
     const start = looksNamespaced(first) ? first.slice(0, first.indexOf(separator)) + separator : '';

@@ -16,7 +16,7 @@ import type { ConnectOptions } from '../../client/connect.ts';
 import { invalidArgument } from '../../client/flotilla-error.ts';
 import { AdapterConnection, type Source } from './connection.ts';
 import { KeyvInstances } from './keyv-instances.ts';
-import { hasExpired, type Place } from './keyv-layouts.ts';
+import { hasExpired, type KeyvKey } from './keyv-layouts.ts';
 import { KeyvRecords } from './keyv-records.ts';
 import { PendingWrites } from './pending-writes.ts';
 
@@ -197,7 +197,7 @@ export class KeyvFlotilla extends EventEmitter {
   }
 
   /** After a failure, waits for the rest of the slice, so that none of its writes can overtake the caller's next one. */
-  #writeEach<Item extends Place>(places: readonly Item[], write: (place: Item) => Promise<void>): Promise<void> {
+  #writeEach<Item extends KeyvKey>(places: readonly Item[], write: (place: Item) => Promise<void>): Promise<void> {
     return this.#connection.write(() =>
       this.#pending.write(
         places.map(({ stored }) => stored),

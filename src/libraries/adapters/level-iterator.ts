@@ -7,7 +7,7 @@ import {
   rangeOf,
   readRange,
   startingAt,
-  type Range,
+  type LevelRange,
   type RangeEntry,
   type RangeOptions,
   type ReadOptions,
@@ -18,7 +18,7 @@ export interface IteratorOptions extends RangeOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-type Entry = [key: Buffer, value: Buffer | undefined];
+type LevelEntry = [key: Buffer, value: Buffer | undefined];
 
 /** Entries per request: as many as the first read after a seek asks for. Up to the minimum, the scan chooses. */
 const pageSizeMin = 100;
@@ -29,9 +29,9 @@ export class FlotillaIterator<Database> extends AbstractIterator<Database, Buffe
   readonly #connection: AdapterConnection;
   readonly #prefix: Buffer;
   readonly #options: IteratorOptions;
-  readonly #range: Range;
+  readonly #range: LevelRange;
   /** The part of the range that has not been returned yet. Undefined after a seek out of the range. */
-  #unread: Range | undefined;
+  #unread: LevelRange | undefined;
   /** Reads `#unread`. It is discarded after a seek or an error, and started again by the next read. */
   #scan: AsyncGenerator<RangeEntry, void> | undefined;
   /** What remains of the limit. `count` cannot serve, because it is not updated during `all()`. */
@@ -48,14 +48,14 @@ export class FlotillaIterator<Database> extends AbstractIterator<Database, Buffe
     this.#left = this.limit;
   }
 
-  protected async _next(): Promise<Entry | undefined> {
+  protected async _next(): Promise<LevelEntry | undefined> {
     return (await this._nextv(1))[0];
   }
 
-  protected async _nextv(size: number): Promise<Entry[]> {
+  protected async _nextv(size: number): Promise<LevelEntry[]> {
     const unread = this.#unread;
     if (unread === undefined) return [];
-    const entries: Entry[] = [];
+    const entries: LevelEntry[] = [];
     try {
       await this.#connection.read(async (store) => {
         while (entries.length < size) {

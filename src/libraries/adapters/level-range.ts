@@ -14,7 +14,7 @@ export interface RangeOptions {
 }
 
 /** All keys here are stored keys, which start with the namespace prefix. */
-export interface Range {
+export interface LevelRange {
   readonly lower: Bound;
   readonly upper: Bound;
   readonly reverse: boolean;
@@ -40,7 +40,7 @@ export interface RangeEntry {
 }
 
 /** Safety: both bounds are within `prefix`, so a range stays in its namespace. `gte` and `lte` take precedence. */
-export function rangeOf(prefix: Buffer, { gt, gte, lt, lte, reverse }: RangeOptions): Range {
+export function rangeOf(prefix: Buffer, { gt, gte, lt, lte, reverse }: RangeOptions): LevelRange {
   const bound = (key: Buffer, inclusive: boolean): Bound => ({ key: Buffer.concat([prefix, key]), inclusive });
   const [low, high] = [gte ?? gt, lte ?? lt];
   return {
@@ -51,18 +51,22 @@ export function rangeOf(prefix: Buffer, { gt, gte, lt, lte, reverse }: RangeOpti
   };
 }
 
-export function contains({ lower, upper }: Range, key: Buffer): boolean {
+export function contains({ lower, upper }: LevelRange, key: Buffer): boolean {
   const [fromLower, toUpper] = [key.compare(lower.key), upper.key.compare(key)];
   return (lower.inclusive ? fromLower >= 0 : fromLower > 0) && (upper.inclusive ? toUpper >= 0 : toUpper > 0);
 }
 
 /** The part of `range` that starts at `bound`, in the direction of iteration. */
-export function startingAt(range: Range, bound: Bound): Range {
+export function startingAt(range: LevelRange, bound: Bound): LevelRange {
   return range.reverse ? { ...range, upper: bound } : { ...range, lower: bound };
 }
 
 /** Yields up to `limit` entries, and fetches pages on demand. */
-export async function* readRange(store: Store, range: Range, options: ReadOptions): AsyncGenerator<RangeEntry, void> {
+export async function* readRange(
+  store: Store,
+  range: LevelRange,
+  options: ReadOptions,
+): AsyncGenerator<RangeEntry, void> {
   const { key, inclusive } = range.upper;
   if (!inclusive) return yield* readUntil(store, range, key, options);
   try {
@@ -78,7 +82,7 @@ export async function* readRange(store: Store, range: Range, options: ReadOption
 /** A scan includes its start, so an exclusive lower bound is skipped here. */
 async function* readUntil(
   store: Store,
-  { lower, reverse }: Range,
+  { lower, reverse }: LevelRange,
   end: Buffer,
   { limit, pageSize, keysOnly, signal }: ReadOptions,
 ): AsyncGenerator<RangeEntry, void> {

@@ -21,7 +21,7 @@ export interface FlotillaLevelOptions<Key = string, Value = string>
   readonly namespace: string;
 }
 
-type Operation =
+type LevelOperation =
   | { readonly type: 'put'; readonly key: Buffer; readonly value: Buffer }
   | { readonly type: 'del'; readonly key: Buffer };
 
@@ -128,7 +128,7 @@ export class FlotillaLevel<Key = string, Value = string> extends AbstractLevel<B
   }
 
   /** Safety: a batch is exactly one transaction. One that is too large is refused, and never split. */
-  protected async _batch(operations: readonly Operation[]): Promise<void> {
+  protected async _batch(operations: readonly LevelOperation[]): Promise<void> {
     if (operations.length > operationsMax) {
       throw batchTooLarge(
         invalidArgument(`It has ${operations.length} operations; at most ${operationsMax} are allowed.`),
@@ -194,10 +194,10 @@ export class FlotillaLevel<Key = string, Value = string> extends AbstractLevel<B
 
 /** Copies each operation when it is added, as `classic-level` does. The default would keep the caller's buffers. */
 class ChainedBatch<Database> extends AbstractChainedBatch<Database, Buffer, Buffer> {
-  readonly #commit: (operations: readonly Operation[]) => Promise<void>;
-  #operations: Operation[] = [];
+  readonly #commit: (operations: readonly LevelOperation[]) => Promise<void>;
+  #operations: LevelOperation[] = [];
 
-  constructor(db: Database, commit: (operations: readonly Operation[]) => Promise<void>) {
+  constructor(db: Database, commit: (operations: readonly LevelOperation[]) => Promise<void>) {
     super(db);
     this.#commit = commit;
   }

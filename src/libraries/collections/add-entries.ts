@@ -10,14 +10,14 @@ import { hasCode, type FlotillaError } from '../../client/flotilla-error.ts';
 import { refusal } from '../common/errors.ts';
 import { asJson, maybeJson } from '../common/json.ts';
 import { duplicateValue } from './change.ts';
-import type { Definition } from './definition.ts';
+import type { CollectionDefinition } from './definition.ts';
 import { entryExpiry, entryGraceMs } from './expiry.ts';
 import { afterTerminator } from './key-parts.ts';
 import { compareKeys, type IndexKeys } from './layout.ts';
 import { recordsOfEntries } from './sweep.ts';
 
 export interface BuildStep {
-  readonly definition: Definition;
+  readonly definition: CollectionDefinition;
   readonly index: IndexKeys;
   readonly call: CallOptions;
   /** The ETag of the build's key when the step began. */

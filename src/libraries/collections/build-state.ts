@@ -5,7 +5,7 @@ import type { CallOptions, Entry, Store } from '../../client/connect.ts';
 import { Deadline } from '../common/deadline.ts';
 import { refusal } from '../common/errors.ts';
 import { maybeJson } from '../common/json.ts';
-import type { Definition } from './definition.ts';
+import type { CollectionDefinition } from './definition.ts';
 import { fieldValues, isAmbiguous, isNested } from './fields.ts';
 import { announcementMs } from './index-list.ts';
 import type { IndexKeys } from './layout.ts';
@@ -81,7 +81,12 @@ export function isOutdated(index: IndexKeys, { arraySizes }: BuildState): boolea
 }
 
 /** Whether an earlier version has left records out of the index, and no build has added them yet. */
-async function wasMisread(definition: Definition, index: IndexKeys, state: BuildState, etag: string): Promise<boolean> {
+async function wasMisread(
+  definition: CollectionDefinition,
+  index: IndexKeys,
+  state: BuildState,
+  etag: string,
+): Promise<boolean> {
   if (state.arraySizes === 'built' || !index.fields.some(isAmbiguous)) return false;
   const position = state.arraySizes === 'building' ? state.position : undefined;
   if (position?.pass === 'entries') return false;
@@ -93,7 +98,7 @@ async function wasMisread(definition: Definition, index: IndexKeys, state: Build
  * nothing. The first record that has the field shows which it is.
  */
 export async function isUsable(
-  { store, records }: Definition,
+  { store, records }: CollectionDefinition,
   index: IndexKeys,
   state: BuildState,
   call: CallOptions,
@@ -110,7 +115,7 @@ export async function isUsable(
 }
 
 /** Returns a function that fails with `index_not_built` unless the index is complete. */
-export function builtCheck(definition: Definition, index: IndexKeys): (call: CallOptions) => Promise<void> {
+export function builtCheck(definition: CollectionDefinition, index: IndexKeys): (call: CallOptions) => Promise<void> {
   let trustedUntilMs = 0;
   let usableEtag: string | undefined;
 

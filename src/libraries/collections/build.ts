@@ -25,7 +25,7 @@ import {
   type StoredBuild,
 } from './build-state.ts';
 import { allOf } from './change.ts';
-import type { Definition } from './definition.ts';
+import type { CollectionDefinition } from './definition.ts';
 import { GroupPace } from './groups.ts';
 import { afterTerminator } from './key-parts.ts';
 import type { IndexKeys } from './layout.ts';
@@ -41,17 +41,20 @@ interface Findings {
 /** An interruption repeats at most this much work. */
 const recordsPerStepMax = 200;
 
-export async function buildIndexes(definition: Definition, call: CallOptions): Promise<void> {
+export async function buildIndexes(definition: CollectionDefinition, call: CallOptions): Promise<void> {
   await buildAll(definition, call, (build) => build.maybeBegin());
 }
 
-export async function repairIndexes(definition: Definition, call: CallOptions): Promise<{ repaired: number }> {
+export async function repairIndexes(
+  definition: CollectionDefinition,
+  call: CallOptions,
+): Promise<{ repaired: number }> {
   return buildAll(definition, call, (build) => build.restart().then(() => true));
 }
 
 /** The builds begin together, so that they share the wait for the writers. `begin` returns whether one has work. */
 async function buildAll(
-  definition: Definition,
+  definition: CollectionDefinition,
   call: CallOptions,
   begin: (build: IndexBuild) => Promise<boolean>,
 ): Promise<{ repaired: number }> {
@@ -73,14 +76,14 @@ export async function dropIndex(store: Store, index: IndexKeys, call: CallOption
 }
 
 class IndexBuild {
-  readonly #definition: Definition;
+  readonly #definition: CollectionDefinition;
   readonly #index: IndexKeys;
   readonly #call: CallOptions;
   readonly #findings: Findings;
   readonly #recordPace = new GroupPace(recordsPerStepMax, recordsPerStepMax);
   readonly #entryPace = new GroupPace(entriesPerSweepMax);
 
-  constructor(definition: Definition, index: IndexKeys, call: CallOptions, findings: Findings) {
+  constructor(definition: CollectionDefinition, index: IndexKeys, call: CallOptions, findings: Findings) {
     this.#definition = definition;
     this.#index = index;
     this.#call = call;

@@ -10,7 +10,7 @@ import { Deadline } from '../common/deadline.ts';
 import { maybeJson } from '../common/json.ts';
 import { flexibleSize } from '../../client/library-hooks.ts';
 import { allOf } from './change.ts';
-import { encodeRecord, withListedIndexes, type Definition } from './definition.ts';
+import { encodeRecord, withListedIndexes, type CollectionDefinition } from './definition.ts';
 import { GroupPace, writeInGroups, type GroupedWrite } from './groups.ts';
 import type { IndexKeys } from './layout.ts';
 import { writeCall } from './options.ts';
@@ -30,7 +30,10 @@ const itemProperties: ReadonlySet<string> = new Set(['id', 'value', 'type', 'cur
 /** The limits of the call apply to a group as a whole. */
 const unlimited = new Deadline({});
 
-export function bulkWrites<Input, Value>(definition: Definition<Value>, scope: Scope): BulkWrites<Input, Value> {
+export function bulkWrites<Input, Value>(
+  definition: CollectionDefinition<Value>,
+  scope: Scope,
+): BulkWrites<Input, Value> {
   function writeAll<Result>(writes: readonly BulkWrite<Result>[], deadline: Deadline): Promise<Result[]> {
     const { call } = deadline;
     if (!scope.isTransaction) return commitAll(definition, writes, call);
@@ -74,7 +77,7 @@ export function bulkWrites<Input, Value>(definition: Definition<Value>, scope: S
 }
 
 /** Each record goes together with its entries, so the indexes are correct throughout, whatever else is written. */
-export async function clear(definition: Definition, call: CallOptions): Promise<number> {
+export async function clear(definition: CollectionDefinition, call: CallOptions): Promise<number> {
   const { store, records } = definition;
   const indexes = await currentIndexes(definition, call);
   let deleted = 0;
@@ -111,13 +114,13 @@ export async function clear(definition: Definition, call: CallOptions): Promise<
   }
 }
 
-async function currentIndexes(definition: Definition, call: CallOptions): Promise<readonly IndexKeys[]> {
+async function currentIndexes(definition: CollectionDefinition, call: CallOptions): Promise<readonly IndexKeys[]> {
   await new Deadline(call).wait(Promise.resolve(definition.indexList.maybeRefresh(definition, 0)));
   return withListedIndexes(definition).indexes;
 }
 
 /** Deletes the entries that records have left behind, such as those that have just expired. */
-async function sweepAll(definition: Definition, index: IndexKeys, call: CallOptions): Promise<void> {
+async function sweepAll(definition: CollectionDefinition, index: IndexKeys, call: CallOptions): Promise<void> {
   const pace = new GroupPace(entriesPerSweepMax);
   let after: string | undefined;
   do {
@@ -126,14 +129,21 @@ async function sweepAll(definition: Definition, index: IndexKeys, call: CallOpti
 }
 
 /** A value that has to wait is copied, because the caller may change it as soon as the call has returned. */
-async function encodeInTurn<Value>(definition: Definition<Value>, id: string, value: unknown): Promise<Encoded<Value>> {
+async function encodeInTurn<Value>(
+  definition: CollectionDefinition<Value>,
+  id: string,
+  value: unknown,
+): Promise<Encoded<Value>> {
   if (!isEventLoopTurnOver() || !isPlainData(value)) return encodeRecord(definition, id, value);
   const copy = structuredClone(value);
   await waitForEventLoopTurn();
   return encodeRecord(definition, id, copy);
 }
 
-async function groupedPut<Value>(definition: Definition<Value>, put: RecordPut<Value>): Promise<BulkWrite<Value>> {
+async function groupedPut<Value>(
+  definition: CollectionDefinition<Value>,
+  put: RecordPut<Value>,
+): Promise<BulkWrite<Value>> {
   const { id } = put;
   const { text } = await put.encoding;
   const json = maybeJson(text);
@@ -143,14 +153,14 @@ async function groupedPut<Value>(definition: Definition<Value>, put: RecordPut<V
   return { ...write, id, bytes, keys: 1 + entries.length, run: (tx) => writeRecord(tx, write, unlimited) };
 }
 
-function groupedDelete(definition: Definition, id: string): BulkWrite<boolean> {
+function groupedDelete(definition: CollectionDefinition, id: string): BulkWrite<boolean> {
   const write = recordDelete(definition, id);
   const keys = 1 + definition.indexes.length;
   return { ...write, id, bytes: id.length, keys, run: (tx) => writeRecord(tx, write, unlimited) };
 }
 
 async function commitAll<Result>(
-  definition: Definition,
+  definition: CollectionDefinition,
   writes: readonly GroupedWrite<Result>[],
   call: CallOptions,
 ): Promise<Result[]> {

@@ -7,7 +7,7 @@
 import type { FlotillaError } from '../../client/flotilla-error.ts';
 import { refusal } from '../common/errors.ts';
 import { maybeJson } from '../common/json.ts';
-import type { Definition, StoredRecord } from './definition.ts';
+import type { CollectionDefinition, StoredRecord } from './definition.ts';
 import type { EntryReader, SeenEntry, WriteDraft } from './draft.ts';
 import { entryTtlMs, ttlsOf } from './expiry.ts';
 import type { IndexKeys } from './layout.ts';
@@ -27,7 +27,11 @@ interface EntryChanges {
   readonly removed: readonly string[];
 }
 
-export async function draftChange(definition: Definition, draft: WriteDraft, change: RecordChange): Promise<void> {
+export async function draftChange(
+  definition: CollectionDefinition,
+  draft: WriteDraft,
+  change: RecordChange,
+): Promise<void> {
   const { id, stored, text, ttlMs } = change;
   const key = definition.records.keyOf(id);
   const { added, removed } = await planChange(definition, draft, change);
@@ -45,7 +49,7 @@ export async function draftChange(definition: Definition, draft: WriteDraft, cha
 
 /** It only reads, and the transaction remembers its reads. So a write can call it early, to fetch what it will need. */
 export async function planChange(
-  definition: Definition,
+  definition: CollectionDefinition,
   reader: EntryReader,
   change: RecordChange,
 ): Promise<EntryChanges> {
@@ -82,7 +86,7 @@ export async function planChange(
 
 /** The record that holds a unique entry. An entry whose record has expired or has another value is free. */
 export async function ownerOf(
-  { records }: Definition,
+  { records }: CollectionDefinition,
   reader: EntryReader,
   index: IndexKeys,
   entry: string,
@@ -100,7 +104,7 @@ async function holderOf(reader: EntryReader, entry: string): Promise<string | un
 }
 
 export function duplicateValue(
-  { name, records }: Definition,
+  { name, records }: CollectionDefinition,
   index: IndexKeys,
   entry: string,
   owner: StoredRecord,

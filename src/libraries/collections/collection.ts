@@ -7,7 +7,7 @@ import { asWholeCalls } from '../common/whole-calls.ts';
 import { builtCheck } from './build-state.ts';
 import { buildIndexes, dropIndex, repairIndexes } from './build.ts';
 import { bulkWrites, clear } from './bulk.ts';
-import type { Definition } from './definition.ts';
+import type { CollectionDefinition } from './definition.ts';
 import { indexListOf } from './index-list.ts';
 import { indexKeys, recordKeys, type IndexKeys } from './layout.ts';
 import { listings, type Lookup } from './listings.ts';
@@ -82,7 +82,7 @@ function checkedIndex(collectionName: string, indexName: string, index: IndexDef
 
 /** The calls that are the same inside and outside a transaction. */
 function recordCalls<Input, Value, Indexes>(
-  definition: Definition<Value>,
+  definition: CollectionDefinition<Value>,
   lookups: readonly Lookup[],
   scope: Scope,
   guard: WriteGuard,

@@ -12,21 +12,25 @@ import { errorMessage } from '../../base/errors.ts';
 import type { Tx } from '../../client/connect.ts';
 import { libraryHooks, type CommitGuard, type TxHooks } from '../../client/library-hooks.ts';
 import { draftChange, planChange, type RecordChange } from './change.ts';
-import { unknownIndexes, withListedIndexes, type Definition } from './definition.ts';
+import { unknownIndexes, withListedIndexes, type CollectionDefinition } from './definition.ts';
 import { WriteDraft } from './draft.ts';
 import { entryTtlMs, ttlsOf } from './expiry.ts';
 import { listAgeMsMax, type IndexList } from './index-list.ts';
 
 interface GuardedChange {
   /** It has the indexes that the change maintains. */
-  readonly definition: Definition;
+  readonly definition: CollectionDefinition;
   readonly change: RecordChange;
 }
 
 const guards = new WeakMap<Tx, Map<IndexList, IndexGuard>>();
 
 /** Like `draftChange`, for every index that the collection has in the store. */
-export async function draftGuardedChange(declared: Definition, draft: WriteDraft, change: RecordChange): Promise<void> {
+export async function draftGuardedChange(
+  declared: CollectionDefinition,
+  draft: WriteDraft,
+  change: RecordChange,
+): Promise<void> {
   const { indexList } = declared;
   if (indexList.requestedAtMs === -Infinity) await indexList.maybeRefresh(declared, listAgeMsMax.start);
   const definition = withListedIndexes(declared);
@@ -35,13 +39,13 @@ export async function draftGuardedChange(declared: Definition, draft: WriteDraft
 }
 
 /** Refreshes the list, if it is due, during a write's first read. */
-export function withFreshIndexes<Result>(definition: Definition, read: Promise<Result>): Promise<Result> {
+export function withFreshIndexes<Result>(definition: CollectionDefinition, read: Promise<Result>): Promise<Result> {
   const refresh = definition.indexList.maybeRefresh(definition, listAgeMsMax.start);
   // After a failure the list is still old, so a later step of the write reads it again, and reports the error.
   return refresh === undefined ? read : Promise.allSettled([refresh, read]).then(() => read);
 }
 
-function guardOf(tx: Tx, definition: Definition): IndexGuard {
+function guardOf(tx: Tx, definition: CollectionDefinition): IndexGuard {
   const known = guards.get(tx) ?? new Map<IndexList, IndexGuard>();
   let guard = known.get(definition.indexList);
   if (guard === undefined) {
@@ -55,9 +59,9 @@ function guardOf(tx: Tx, definition: Definition): IndexGuard {
 /** Guards the changes that one run of a transaction makes in one collection. */
 class IndexGuard implements CommitGuard {
   readonly changes: GuardedChange[] = [];
-  readonly #definition: Definition;
+  readonly #definition: CollectionDefinition;
 
-  constructor(definition: Definition) {
+  constructor(definition: CollectionDefinition) {
     this.#definition = definition;
   }
 
@@ -98,7 +102,7 @@ class IndexGuard implements CommitGuard {
 }
 
 /** Deletes the entries of the version that `change` replaced, and writes those of the record as it is now. */
-async function rewriteEntries(definition: Definition, tx: Tx, { id, stored }: RecordChange): Promise<void> {
+async function rewriteEntries(definition: CollectionDefinition, tx: Tx, { id, stored }: RecordChange): Promise<void> {
   const key = definition.records.keyOf(id);
   const current = await tx.get(key);
   const draft = new WriteDraft(tx);

@@ -9,7 +9,7 @@ import type { IndexList, ListedIndex } from './index-list.ts';
 import { elementsMax, type IndexKeys, type RecordKeys } from './layout.ts';
 import type { Item, ListOptions, Schema } from './types.ts';
 
-export interface Definition<Value = unknown> {
+export interface CollectionDefinition<Value = unknown> {
   readonly store: Store;
   readonly name: string;
   readonly schema: Schema<unknown, Value>;
@@ -25,7 +25,7 @@ export interface StoredRecord {
 
 /** Fails with `invalid_value` unless the input fits the schema and every index. */
 export async function encodeRecord<Value>(
-  definition: Definition<Value>,
+  definition: CollectionDefinition<Value>,
   id: string,
   input: unknown,
 ): Promise<Encoded<Value>> {
@@ -37,7 +37,7 @@ export async function encodeRecord<Value>(
 }
 
 /** Why a record cannot be in an index. */
-export function indexIssuesOf(definition: Definition, index: IndexKeys, id: string, value: unknown): Issues {
+export function indexIssuesOf(definition: CollectionDefinition, index: IndexKeys, id: string, value: unknown): Issues {
   const issues = index.issuesOf(id, value);
   if (issues.length > 0 || !index.multiEntry) return issues;
   // One transaction must be able to replace or delete all of a record's entries.
@@ -50,7 +50,7 @@ export function indexIssuesOf(definition: Definition, index: IndexKeys, id: stri
 
 /** Fails with `invalid_record`. */
 export async function decodeRecord<Value>(
-  { schema, records }: Definition<Value>,
+  { schema, records }: CollectionDefinition<Value>,
   record: StoredRecord,
 ): Promise<Value> {
   if (isEventLoopTurnOver()) await waitForEventLoopTurn();
@@ -59,7 +59,7 @@ export async function decodeRecord<Value>(
 
 /** Undefined if the record does not fit the schema, and `onInvalid` has been told. */
 export async function maybeItemOf<Value>(
-  definition: Definition<Value>,
+  definition: CollectionDefinition<Value>,
   record: StoredRecord,
   { onInvalid }: ListOptions,
   deadline = new Deadline({}),
@@ -74,13 +74,13 @@ export async function maybeItemOf<Value>(
 }
 
 /** The definition, with the indexes of the cached list that it does not declare. */
-export function withListedIndexes<Value>(definition: Definition<Value>): Definition<Value> {
+export function withListedIndexes<Value>(definition: CollectionDefinition<Value>): CollectionDefinition<Value> {
   const more = unknownIndexes(definition);
   return more.length === 0 ? definition : { ...definition, indexes: [...definition.indexes, ...more] };
 }
 
 /** The indexes of the cached list that the definition lacks. */
-export function unknownIndexes({ indexes, indexList }: Definition): IndexKeys[] {
+export function unknownIndexes({ indexes, indexList }: CollectionDefinition): IndexKeys[] {
   const isKnown = ({ index }: ListedIndex): boolean => indexes.some(({ buildKey }) => buildKey === index.buildKey);
   return indexList.indexes.filter((stored) => !isKnown(stored)).map(({ index }) => index);
 }

@@ -1,7 +1,7 @@
 /** Keeps the index entries of a record with a TTL alive for longer than the record. */
 import { ttlMsMax } from '../../api/ttl.ts';
 import type { CallOptions, Entry, ScanEntry, ScanKey, Tx } from '../../client/connect.ts';
-import type { Definition } from './definition.ts';
+import type { CollectionDefinition } from './definition.ts';
 
 /**
  * An entry outlives its record by this much, because each partition expires keys by its own clock. An entry without its
@@ -57,7 +57,7 @@ class KnownTtls {
     this.#written.set(key, leftMs);
   }
 
-  async leftMs(definition: Definition, key: string, stored: RecordVersion): Promise<number> {
+  async leftMs(definition: CollectionDefinition, key: string, stored: RecordVersion): Promise<number> {
     const written = this.#written.get(key);
     if (written !== undefined) return written;
     if (this.#hasScanned && !this.#scanned.has(key)) await this.#scanAround(definition, key);
@@ -73,7 +73,7 @@ class KnownTtls {
     return found;
   }
 
-  async #scanAround({ store, records }: Definition, key: string): Promise<void> {
+  async #scanAround({ store, records }: CollectionDefinition, key: string): Promise<void> {
     const range = { prefix: records.prefix, limit: neighbours, keysOnly: true, metadata: true } as const;
     const sides = await Promise.all([
       store.outsideTransaction(() => Array.fromAsync(store.scan({ ...range, start: key }))),
@@ -97,7 +97,7 @@ function isSameVersion(scanned: ScanKey, stored: RecordVersion): boolean {
  * If it leaves it, the record has another value.
  */
 export async function withoutExpired(
-  { store, records }: Definition,
+  { store, records }: CollectionDefinition,
   entries: ScanEntry[],
   call: CallOptions,
 ): Promise<ScanEntry[]> {

@@ -5,7 +5,7 @@
 import { maybeDecode } from '../common/codec.ts';
 import type { Deadline } from '../common/deadline.ts';
 import { maybeJson } from '../common/json.ts';
-import type { Definition } from './definition.ts';
+import type { CollectionDefinition } from './definition.ts';
 import { fieldValues, withValue } from './fields.ts';
 import { maybePartOf, terminator } from './key-parts.ts';
 import type { IndexKeys } from './layout.ts';
@@ -20,7 +20,7 @@ export interface Sample {
 }
 
 export interface FieldProbe {
-  readonly definition: Definition;
+  readonly definition: CollectionDefinition;
   readonly index: IndexKeys;
   readonly sample: Sample;
   /** The position of the field in the index. */
@@ -35,7 +35,7 @@ const samplesOf = perCollection(() => new WeakMap<object, Map<string, Sample>>()
 
 /** Undefined if the index is empty. */
 export async function sampleOf(
-  definition: Definition,
+  definition: CollectionDefinition,
   index: IndexKeys,
   deadline: Deadline,
 ): Promise<Sample | undefined> {
@@ -49,7 +49,11 @@ export async function sampleOf(
   return sample;
 }
 
-async function readSample(definition: Definition, index: IndexKeys, deadline: Deadline): Promise<Sample | undefined> {
+async function readSample(
+  definition: CollectionDefinition,
+  index: IndexKeys,
+  deadline: Deadline,
+): Promise<Sample | undefined> {
   const entries = await Array.fromAsync(
     definition.store.scan({ ...deadline.rest(), prefix: index.prefix, limit: candidatesMax }),
   );

@@ -4,7 +4,7 @@ import type { CallOptions, Tx } from '../../client/connect.ts';
 import { hasCode } from '../../client/flotilla-error.ts';
 import { Deadline } from '../common/deadline.ts';
 import { allOf } from './change.ts';
-import type { Definition } from './definition.ts';
+import type { CollectionDefinition } from './definition.ts';
 import { explainedTimeout } from './older-owners.ts';
 import { ownTransaction } from './scope.ts';
 
@@ -57,7 +57,7 @@ export class GroupPace {
  * only itself, and a refusal ends the work exactly at the record that caused it.
  */
 export async function writeInGroups<Result>(
-  definition: Definition,
+  definition: CollectionDefinition,
   writes: readonly GroupedWrite<Result>[],
   call: CallOptions,
 ): Promise<GroupsOutcome<Result>> {
@@ -94,7 +94,7 @@ function fittingWrites<Write extends GroupedWrite<unknown>>(writes: readonly Wri
 
 /** Undefined if a group of several records met a conflict. Nothing has been written then. */
 async function maybeCommit<Result>(
-  { store, records }: Definition,
+  { store, records }: CollectionDefinition,
   group: readonly GroupedWrite<Result>[],
   pace: GroupPace,
   call: CallOptions,

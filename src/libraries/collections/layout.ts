@@ -12,7 +12,7 @@ import { afterTerminator, escape, maybePartOf, terminator, typeOfPart, unescape 
 import type { IndexDefinition } from './types.ts';
 
 export type Query = { readonly [Name in 'equals' | 'gt' | 'gte' | 'lt' | 'lte' | 'startsWith']?: unknown };
-export type KeyRange = Readonly<{ prefix: string; start?: string; end?: string }>;
+export type CollectionKeyRange = Readonly<{ prefix: string; start?: string; end?: string }>;
 
 export interface RecordKeys {
   readonly prefix: string;
@@ -20,12 +20,12 @@ export interface RecordKeys {
   readonly idOf: (key: string) => string;
   /** Whether a key below the prefix is that of an id. */
   readonly isKey: (key: string) => boolean;
-  readonly rangeOf: (query: Query) => KeyRange;
+  readonly rangeOf: (query: Query) => CollectionKeyRange;
 }
 
 /** The entries that a lookup selects. */
 export interface IndexSelection {
-  readonly range: KeyRange;
+  readonly range: CollectionKeyRange;
   /** The field after those of `equals`, if there is one. */
   readonly nextField: string | undefined;
 }
@@ -49,7 +49,7 @@ export interface IndexKeys {
   /** Objects to a record that has all the fields, but would be missing from the index. */
   readonly issuesOf: (id: string, value: unknown) => Issues;
   readonly select: (query: Query) => IndexSelection;
-  readonly rangeOf: (query: Query) => KeyRange;
+  readonly rangeOf: (query: Query) => CollectionKeyRange;
 }
 
 /** Leaves a quarter of the default key size limit to namespaces. */
@@ -179,7 +179,7 @@ export function compareKeys(one: string, other: string): number {
   return Buffer.compare(Buffer.from(one), Buffer.from(other));
 }
 
-export function isInRange({ prefix, start, end }: KeyRange, key: string): boolean {
+export function isInRange({ prefix, start, end }: CollectionKeyRange, key: string): boolean {
   if (!key.startsWith(prefix)) return false;
   if (start !== undefined && compareKeys(key, start) < 0) return false;
   return end === undefined || compareKeys(key, end) < 0;
@@ -189,7 +189,7 @@ function firstBound({ gt, gte, lt, lte, startsWith }: Query): unknown {
   return [gt, gte, lt, lte, startsWith].find((bound) => bound !== undefined);
 }
 
-function boundedRange(head: string, query: Query, partOf: (value: unknown) => string, type = ''): KeyRange {
+function boundedRange(head: string, query: Query, partOf: (value: unknown) => string, type = ''): CollectionKeyRange {
   const { gt, gte, lt, lte, startsWith } = query;
   if ((gt !== undefined && gte !== undefined) || (lt !== undefined && lte !== undefined)) {
     throw invalidArgument('Pass at most one of gt and gte, and one of lt and lte.');

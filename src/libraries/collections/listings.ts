@@ -5,13 +5,13 @@ import { invalidArgument } from '../../client/flotilla-error.ts';
 import { Deadline } from '../common/deadline.ts';
 import { maybeJson } from '../common/json.ts';
 import { flexibleSize } from '../../client/library-hooks.ts';
-import { maybeItemOf, type Definition, type StoredRecord } from './definition.ts';
+import { maybeItemOf, type CollectionDefinition, type StoredRecord } from './definition.ts';
 import { withoutExpired } from './expiry.ts';
 import { isAmbiguous } from './fields.ts';
-import { compareKeys, isInRange, type IndexKeys, type KeyRange, type Query } from './layout.ts';
+import { compareKeys, isInRange, type IndexKeys, type CollectionKeyRange, type Query } from './layout.ts';
 import { convertedQuery } from './lookup-values.ts';
 import { countCall, listCall, pageCall } from './options.ts';
-import type { Reader, Scope } from './scope.ts';
+import type { CollectionReader, Scope } from './scope.ts';
 import type { Item, Listings, ListOptions } from './types.ts';
 
 export interface Lookup {
@@ -21,9 +21,9 @@ export interface Lookup {
 
 interface Selection {
   readonly call: CallOptions;
-  readonly range: KeyRange;
+  readonly range: CollectionKeyRange;
   readonly reverse: boolean;
-  readonly reader: Reader;
+  readonly reader: CollectionReader;
   /** A record can have several entries in the range. */
   readonly mayRepeat: boolean;
 }
@@ -34,7 +34,11 @@ const grownRecordsMax = 1000;
 const grownCharactersMax = 1024 * 1024;
 const keysPerCount = 1000;
 
-export function listings<Value>(definition: Definition<Value>, scope: Scope, lookup?: Lookup): Listings<Value, Query> {
+export function listings<Value>(
+  definition: CollectionDefinition<Value>,
+  scope: Scope,
+  lookup?: Lookup,
+): Listings<Value, Query> {
   const { store, records } = definition;
 
   async function select(query: Query & ListOptions, call: CallOptions): Promise<Selection> {

@@ -7,7 +7,7 @@ import { parseIsoTime } from '../../base/iso-time.ts';
 import { invalidArgument } from '../../client/flotilla-error.ts';
 import type { Deadline } from '../common/deadline.ts';
 import { isoDate } from '../common/parse.ts';
-import type { Definition } from './definition.ts';
+import type { CollectionDefinition } from './definition.ts';
 import { isUntyped, maybeStoredValue, sampleOf, type FieldProbe } from './field-probe.ts';
 import { maybePartOf, typeOfPart } from './key-parts.ts';
 import type { IndexKeys, Query } from './layout.ts';
@@ -24,7 +24,7 @@ const boundNames = ['gt', 'gte', 'lt', 'lte', 'startsWith'] as const;
 
 /** `index.select` must have accepted the query. */
 export async function convertedQuery(
-  definition: Definition,
+  definition: CollectionDefinition,
   index: IndexKeys,
   query: Query,
   deadline: Deadline,

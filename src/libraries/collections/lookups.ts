@@ -4,7 +4,7 @@ import { invalidArgument } from '../../client/flotilla-error.ts';
 import { plainCall } from '../common/arguments.ts';
 import { Deadline } from '../common/deadline.ts';
 import { ownerOf } from './change.ts';
-import { decodeRecord, type Definition, type StoredRecord } from './definition.ts';
+import { decodeRecord, type CollectionDefinition, type StoredRecord } from './definition.ts';
 import type { Query } from './layout.ts';
 import { listings, type Lookup } from './listings.ts';
 import { convertedQuery } from './lookup-values.ts';
@@ -15,7 +15,11 @@ interface IndexCalls<Value> extends Listings<Value, Query> {
   get(equals: unknown, options?: CallOptions): Promise<Item<Value> | undefined>;
 }
 
-export function indexCalls<Value>(definition: Definition<Value>, scope: Scope, lookup: Lookup): IndexCalls<Value> {
+export function indexCalls<Value>(
+  definition: CollectionDefinition<Value>,
+  scope: Scope,
+  lookup: Lookup,
+): IndexCalls<Value> {
   const { index } = lookup;
   const lists = listings(definition, scope, lookup);
 

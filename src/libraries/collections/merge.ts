@@ -23,7 +23,7 @@ export type Members = Map<string, string>;
 const token = /"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\],:]/g;
 
 /** Where a part is in its record. */
-interface Place {
+interface FieldLocation {
   readonly path: readonly string[];
   /** The part is within a field that the update was passed. */
   readonly isAssigned: boolean;
@@ -40,11 +40,11 @@ interface HiddenPart {
  * read it as that, for example as the fallback for an unknown value. If it has no value, it is removed.
  */
 export function mergeRecord(versions: JsonVersions, assigned: ReadonlySet<string> = new Set()): string {
-  const root: Place = { path: [], isAssigned: false };
+  const root: FieldLocation = { path: [], isAssigned: false };
   return areAll(versions, '{') ? mergeObjects(versions, root, assigned) : merge(versions, root);
 }
 
-function merge(versions: JsonVersions, place: Place): string {
+function merge(versions: JsonVersions, place: FieldLocation): string {
   const { stored, read, changed } = versions;
   if (stored === read) return changed;
   if (areAll(versions, '[')) return mergeArrays(versions, place);
@@ -60,7 +60,7 @@ function merge(versions: JsonVersions, place: Place): string {
   return mergeObjects(versions, place);
 }
 
-function mergeObjects(versions: JsonVersions, place: Place, assigned: ReadonlySet<string> = new Set()): string {
+function mergeObjects(versions: JsonVersions, place: FieldLocation, assigned: ReadonlySet<string> = new Set()): string {
   const read = membersOf(versions.read);
   const changed = membersOf(versions.changed);
   const merged = membersOf(versions.stored);
@@ -72,7 +72,7 @@ function mergeObjects(versions: JsonVersions, place: Place, assigned: ReadonlySe
   return objectText(merged);
 }
 
-function mergeArrays(versions: JsonVersions, place: Place): string {
+function mergeArrays(versions: JsonVersions, place: FieldLocation): string {
   const stored = [...membersOf(versions.stored).values()];
   const read = [...membersOf(versions.read).values()];
   const changed = [...membersOf(versions.changed).values()];
@@ -101,7 +101,12 @@ function mergeArrays(versions: JsonVersions, place: Place): string {
   return `[${merged.join(',')}]`;
 }
 
-function mergeMember(stored: string | undefined, read: string | undefined, changed: string, place: Place): string {
+function mergeMember(
+  stored: string | undefined,
+  read: string | undefined,
+  changed: string,
+  place: FieldLocation,
+): string {
   return stored === undefined || read === undefined ? changed : merge({ stored, read, changed }, place);
 }
 

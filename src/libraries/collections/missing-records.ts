@@ -4,12 +4,12 @@
  */
 import type { ScanEntry, Store } from '../../client/connect.ts';
 import { maybeJson } from '../common/json.ts';
-import type { Definition } from './definition.ts';
+import type { CollectionDefinition } from './definition.ts';
 import { omittedSizeOf } from './fields.ts';
 import type { IndexKeys } from './layout.ts';
 
 interface SuspectIndex {
-  readonly definition: Definition;
+  readonly definition: CollectionDefinition;
   readonly index: IndexKeys;
   /** The ETag of the build's key. */
   readonly etag: string;

@@ -13,7 +13,7 @@ import { performance } from 'node:perf_hooks';
 import { FlotillaError, hasCode } from '../../client/flotilla-error.ts';
 import { maybeJson } from '../common/json.ts';
 import { announce } from './build-state.ts';
-import type { Definition, StoredRecord } from './definition.ts';
+import type { CollectionDefinition, StoredRecord } from './definition.ts';
 import type { EntryReader } from './draft.ts';
 import { afterTerminator } from './key-parts.ts';
 import type { IndexKeys } from './layout.ts';
@@ -40,14 +40,14 @@ const recordsPerPage = 500;
 const censusesOf = perCollection(() => new Map<string, Census>());
 
 /** Whether an older record may lack its entry. A writer that does not declare an index never waits for a census. */
-export function mayLackEntries({ indexList }: Definition, index: IndexKeys): boolean {
+export function mayLackEntries({ indexList }: CollectionDefinition, index: IndexKeys): boolean {
   const state = indexList.find(index)?.state;
   return index.isDeclared && state?.built !== true && state?.position?.pass !== 'entries';
 }
 
 /** A record other than `id` that has the value of a unique entry. */
 export async function olderOwnerOf(
-  definition: Definition,
+  definition: CollectionDefinition,
   reader: EntryReader,
   claim: { readonly index: IndexKeys; readonly entry: string; readonly id: string },
 ): Promise<StoredRecord | undefined> {
@@ -70,7 +70,7 @@ export async function olderOwnerOf(
 }
 
 /** Adds the cause and the remedy to the error of a write that ran out of time during a census. */
-export function explainedTimeout({ store, name, indexes }: Definition, error: unknown): unknown {
+export function explainedTimeout({ store, name, indexes }: CollectionDefinition, error: unknown): unknown {
   if (!hasCode(error, 'deadline_exceeded') || error.outcome !== 'not_applied') return error;
   const censuses = censusesOf(store, name);
   const index = indexes.find(({ buildKey }) => censuses.has(buildKey) && censuses.get(buildKey)?.isFinished !== true);
@@ -82,7 +82,7 @@ export function explainedTimeout({ store, name, indexes }: Definition, error: un
   return new FlotillaError({ code, detail, outcome, retryable, index: index.name, cause: error });
 }
 
-function censusOf(definition: Definition, index: IndexKeys): Census {
+function censusOf(definition: CollectionDefinition, index: IndexKeys): Census {
   const { store, name } = definition;
   const censuses = censusesOf(store, name);
   const earlier = censuses.get(index.buildKey);
@@ -106,13 +106,13 @@ function censusOf(definition: Definition, index: IndexKeys): Census {
  * Writers stop maintaining an index that is dropped, which ends a census. A build changes the ETag too, so a drop goes
  * unnoticed if a new build is already running. That build then reports any duplicate.
  */
-function wasDropped({ indexList }: Definition, index: IndexKeys, { announced }: Census): boolean {
+function wasDropped({ indexList }: CollectionDefinition, index: IndexKeys, { announced }: Census): boolean {
   if (announced === undefined || indexList.requestedAtMs < announced.atMs) return false;
   const stored = indexList.find(index);
   return stored === undefined || (stored.etag !== announced.etag && stored.state.position === undefined);
 }
 
-async function readPages({ store, records }: Definition, index: IndexKeys): Promise<CensusPage[]> {
+async function readPages({ store, records }: CollectionDefinition, index: IndexKeys): Promise<CensusPage[]> {
   const pages: CensusPage[] = [];
   let keys: string[] = [];
   let hashes: number[] = [];

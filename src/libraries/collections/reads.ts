@@ -3,14 +3,14 @@ import type { CallOptions, Entry } from '../../client/connect.ts';
 import { invalidArgument } from '../../client/flotilla-error.ts';
 import { plainCall } from '../common/arguments.ts';
 import { Deadline } from '../common/deadline.ts';
-import { decodeRecord, type Definition } from './definition.ts';
+import { decodeRecord, type CollectionDefinition } from './definition.ts';
 import { getManyCall } from './options.ts';
 import type { Scope } from './scope.ts';
 import type { Records } from './types.ts';
 
 type RecordReads<Value> = Pick<Records<unknown, Value, unknown>, 'get' | 'getMany' | 'getRaw'>;
 
-export function recordReads<Value>(definition: Definition<Value>, scope: Scope): RecordReads<Value> {
+export function recordReads<Value>(definition: CollectionDefinition<Value>, scope: Scope): RecordReads<Value> {
   const { records } = definition;
 
   async function getRaw(id: string, options: CallOptions = {}): Promise<Entry | undefined> {

@@ -6,14 +6,14 @@ import { ownFunction } from '../../client/library-hooks.ts';
 import type { TxScanOptions } from '../../client/options.ts';
 
 /** A transaction, or a store with the options of one call. */
-export interface Reader extends Pick<Tx, 'get' | 'getMany'> {
+export interface CollectionReader extends Pick<Tx, 'get' | 'getMany'> {
   scan(range: TxScanOptions): AsyncIterable<ScanEntry>;
 }
 
 export interface Scope {
   readonly isTransaction: boolean;
   /** Its `getMany` reads one moment only with `atomic`, or within a transaction. */
-  readonly reader: (call: CallOptions, atomic?: boolean) => Reader;
+  readonly reader: (call: CallOptions, atomic?: boolean) => CollectionReader;
   /** Runs a function in the caller's transaction, or else in a new one. */
   readonly transact: <Result>(run: (tx: Tx) => Promise<Result>, call: CallOptions) => Promise<Result>;
 }
@@ -48,8 +48,8 @@ export function transactionScope(tx: Tx): Scope {
 }
 
 /** As on a store, each read gets the whole timeout. One that the call gives up on remains a read of the transaction. */
-function transactionReader(tx: Tx, call: CallOptions): Reader {
-  const reader = tx as Reader;
+function transactionReader(tx: Tx, call: CallOptions): CollectionReader {
+  const reader = tx as CollectionReader;
   if (new Deadline(call).isUnlimited) return reader;
   const wait = <Result>(read: Promise<Result>): Promise<Result> => abandonable(tx, new Deadline(call).wait(read));
   return {

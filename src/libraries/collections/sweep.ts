@@ -10,12 +10,12 @@ import { hasCode } from '../../client/flotilla-error.ts';
 import { isId } from '../common/arguments.ts';
 import { maybeJson } from '../common/json.ts';
 import { flexibleSize } from '../../client/library-hooks.ts';
-import type { Definition, StoredRecord } from './definition.ts';
+import type { CollectionDefinition, StoredRecord } from './definition.ts';
 import type { GroupPace } from './groups.ts';
 import type { IndexKeys } from './layout.ts';
 
 interface Sweep {
-  readonly definition: Definition;
+  readonly definition: CollectionDefinition;
   readonly index: IndexKeys;
   readonly call: CallOptions;
 }
@@ -54,7 +54,7 @@ export async function sweepEntries(sweep: Sweep, pace: GroupPace, after: string 
 
 /** The record that each entry names, if it exists. An entry that another program wrote may name none. */
 export async function recordsOfEntries(
-  { store, records }: Definition,
+  { store, records }: CollectionDefinition,
   entries: readonly (Pick<Entry, 'text'> | undefined)[],
   call: CallOptions,
 ): Promise<((StoredRecord & Pick<Entry, 'value'>) | undefined)[]> {

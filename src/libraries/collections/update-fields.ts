@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { isRecord } from '../../client/arguments/option-checker.ts';
 import { invalidArgument } from '../../client/flotilla-error.ts';
 import { isObject } from '../common/json.ts';
-import type { Definition } from './definition.ts';
+import type { CollectionDefinition } from './definition.ts';
 import type { Schema, UpdateOptions } from './types.ts';
 
 export type Fields = Readonly<Record<string, unknown>>;
@@ -61,7 +61,7 @@ export function withFields(old: unknown, fields: Fields, { undefinedFields }: Up
 }
 
 /** Refuses a path among the fields that the function of an update has added. `readText` is the JSON that it was given. */
-export async function checkResult({ schema }: Definition, result: unknown, readText: string): Promise<void> {
+export async function checkResult({ schema }: CollectionDefinition, result: unknown, readText: string): Promise<void> {
   if (!isRecord(result)) return;
   const names = Object.keys(result).filter((name) => result[name] !== undefined && pathStart.test(name));
   if (names.length === 0) return;
@@ -74,7 +74,7 @@ export async function checkResult({ schema }: Definition, result: unknown, readT
  * stripped as in any other write, because applications rely on their schema to filter a request.
  */
 export async function checkFields(
-  { name: collection, schema }: Definition,
+  { name: collection, schema }: CollectionDefinition,
   fields: Fields,
   versions: { readonly old: unknown; readonly value: unknown },
 ): Promise<void> {

@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { encode, maybeDecode, type Encoded } from '../common/codec.ts';
 import { invalid } from '../common/errors.ts';
 import { isObject, maybeJson } from '../common/json.ts';
-import { decodeRecord, indexIssuesOf, type Definition, type StoredRecord } from './definition.ts';
+import { decodeRecord, indexIssuesOf, type CollectionDefinition, type StoredRecord } from './definition.ts';
 import { fieldValues } from './fields.ts';
 import type { IndexKeys } from './layout.ts';
 import { membersOf, mergeRecord, objectText } from './merge.ts';
@@ -17,7 +17,7 @@ export interface OldRecord<Value> extends StoredRecord {
 
 /** Fails with `invalid_record`. */
 export async function oldRecordOf<Value>(
-  definition: Definition<Value>,
+  definition: CollectionDefinition<Value>,
   record: StoredRecord,
 ): Promise<OldRecord<Value>> {
   const value = await decodeRecord(definition, record);
@@ -31,7 +31,7 @@ export async function oldRecordOf<Value>(
 
 /** Like `encodeRecord`. `fields` are those that the application has passed, unless it has passed a function. */
 export async function encodeUpdate<Value>(
-  definition: Definition<Value>,
+  definition: CollectionDefinition<Value>,
   old: OldRecord<Value>,
   input: unknown,
   fields: Fields | undefined,
@@ -66,7 +66,7 @@ function hasSameValues(index: IndexKeys, one: string, other: string): boolean {
  * Only such a field is written as the schema gives it.
  */
 async function readableText(
-  { schema }: Definition,
+  { schema }: CollectionDefinition,
   { value, text }: Encoded<unknown>,
   merged: string,
 ): Promise<string> {

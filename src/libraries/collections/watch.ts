@@ -1,12 +1,12 @@
 /** Watches the records of a collection. */
 import { hasCode } from '../../client/flotilla-error.ts';
 import type { WatchEvent } from '../../client/options/watch.ts';
-import { maybeItemOf, type Definition } from './definition.ts';
+import { maybeItemOf, type CollectionDefinition } from './definition.ts';
 import { watchCall } from './options.ts';
 import type { RecordEvent, RecordWatchOptions } from './types.ts';
 
 export async function* watch<Value>(
-  definition: Definition<Value>,
+  definition: CollectionDefinition<Value>,
   options: RecordWatchOptions,
 ): AsyncGenerator<RecordEvent<Value>> {
   const call = watchCall(options);
@@ -34,7 +34,7 @@ export async function* watch<Value>(
 }
 
 async function maybeEventOf<Value>(
-  definition: Definition<Value>,
+  definition: CollectionDefinition<Value>,
   event: WatchEvent,
   options: RecordWatchOptions,
 ): Promise<RecordEvent<Value> | undefined> {

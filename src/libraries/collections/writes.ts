@@ -13,7 +13,7 @@ import { inOrderUntil } from '../common/in-order.ts';
 import { isThenable, maybeJson } from '../common/json.ts';
 import { planChange, type RecordChange } from './change.ts';
 import { draftGuardedChange, withFreshIndexes } from './commit-guard.ts';
-import { encodeRecord, withListedIndexes, type Definition } from './definition.ts';
+import { encodeRecord, withListedIndexes, type CollectionDefinition } from './definition.ts';
 import { WriteDraft } from './draft.ts';
 import { updateCall, writeCall } from './options.ts';
 import type { Scope } from './scope.ts';
@@ -56,7 +56,10 @@ interface RecordUpdate<Value> {
   readonly deadline: Deadline;
 }
 
-export function recordWrites<Input, Value>(definition: Definition<Value>, scope: Scope): RecordWrites<Input, Value> {
+export function recordWrites<Input, Value>(
+  definition: CollectionDefinition<Value>,
+  scope: Scope,
+): RecordWrites<Input, Value> {
   async function put(mode: 'insert' | 'set', id: string, input: Input, options: RecordOptions): Promise<Value> {
     const deadline = new Deadline(writeCall(options));
     const encoding = encodeRecord(definition, checkedId(id), input);
@@ -119,7 +122,7 @@ export async function writeRecord<Result>(tx: Tx, write: RecordWrite<Result>, de
   return result as Result;
 }
 
-export function recordPut<Value>(definition: Definition<Value>, put: RecordPut<Value>): RecordWrite<Value> {
+export function recordPut<Value>(definition: CollectionDefinition<Value>, put: RecordPut<Value>): RecordWrite<Value> {
   const { mode, id, encoding, ttlMs } = put;
   const key = definition.records.keyOf(id);
   return {
@@ -145,7 +148,7 @@ export function recordPut<Value>(definition: Definition<Value>, put: RecordPut<V
 }
 
 /** Its result is whether the record existed. */
-export function recordDelete(definition: Definition, id: string): RecordWrite<boolean> {
+export function recordDelete(definition: CollectionDefinition, id: string): RecordWrite<boolean> {
   const key = definition.records.keyOf(id);
   return {
     key,
@@ -161,7 +164,7 @@ export function recordDelete(definition: Definition, id: string): RecordWrite<bo
 
 /** Undefined if the record does not exist, and is not to be created. */
 async function updateRecord<Value>(
-  definition: Definition<Value>,
+  definition: CollectionDefinition<Value>,
   tx: Tx,
   { id, change, fields, create, isPure, ttlMs, deadline }: RecordUpdate<Value>,
 ): Promise<Value | undefined> {
@@ -204,11 +207,11 @@ async function updateRecord<Value>(
 }
 
 /** Fetches the unique entries and their owners before the write's turn, so that concurrent writes share requests. */
-async function readAhead(declared: Definition, tx: Tx, change: RecordChange): Promise<void> {
+async function readAhead(declared: CollectionDefinition, tx: Tx, change: RecordChange): Promise<void> {
   const definition = withListedIndexes(declared);
   if (hasUniqueIndex(definition)) await planChange(definition, tx, change);
 }
 
-function hasUniqueIndex({ indexes }: Definition): boolean {
+function hasUniqueIndex({ indexes }: CollectionDefinition): boolean {
   return indexes.some(({ unique }) => unique);
 }

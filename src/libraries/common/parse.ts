@@ -10,7 +10,7 @@ import type { Schema, SchemaResult } from './schema.ts';
 export type Path = readonly PropertyKey[];
 
 /** A place in the JSON that holds a timestamp. */
-interface Slot {
+interface TimestampSlot {
   readonly holder: Record<PropertyKey, unknown>;
   readonly name: PropertyKey;
   /** Its path without the positions in arrays, whose elements usually have one type. */
@@ -63,7 +63,7 @@ async function maybeParseMixed<Value>(
 }
 
 /** Each step converts the slots to another mix. Mixes with few texts come first. */
-function* guessesFor(slots: readonly Slot[]): Generator<void> {
+function* guessesFor(slots: readonly TimestampSlot[]): Generator<void> {
   const labels = slots.map(({ pattern }, at) => (slots.length <= separateSlotsMax ? String(at) : pattern));
   const distinct = [...new Set(labels)];
   let guesses = 0;
@@ -85,7 +85,7 @@ function* subsetsOf(items: readonly string[], size: number): Generator<string[],
 }
 
 /** The timestamps at the path and below it, whether they have been converted or not. */
-function slotsAt(holder: unknown, [name, ...rest]: Path, parentPattern = ''): Slot[] {
+function slotsAt(holder: unknown, [name, ...rest]: Path, parentPattern = ''): TimestampSlot[] {
   if (!isObject(holder)) return [];
   if (name === undefined) return Object.keys(holder).flatMap((each) => slotsAt(holder, [each], parentPattern));
   if (!Object.hasOwn(holder, name)) return [];
@@ -100,7 +100,7 @@ function isTimestampText(text: string): boolean {
   return isoDate.test(text) && new Date(text).toJSON() === text;
 }
 
-function convert({ holder, name }: Slot, form: 'date' | 'text'): void {
+function convert({ holder, name }: TimestampSlot, form: 'date' | 'text'): void {
   const date = new Date(holder[name] as string | Date);
   holder[name] = form === 'date' ? date : date.toJSON();
 }

@@ -2,18 +2,18 @@
 import type { Store } from '../../client/connect.ts';
 import { hooksOf } from './transactions.ts';
 
-type Method = (...words: unknown[]) => unknown;
+type WrappedMethod = (...words: unknown[]) => unknown;
 
 /** The methods that return an async iterable. */
 const listings: ReadonlySet<string> = new Set(['list', 'deadLetters']);
 
 /** Wraps every method of an object. Each must be a listing or return a promise. */
 export function asWholeCalls<Calls extends object>(store: Store, calls: Calls): Calls {
-  const wrap = (name: string, method: Method): Method =>
+  const wrap = (name: string, method: WrappedMethod): WrappedMethod =>
     listings.has(name)
       ? (...words) => asWholeListing(store, method(...words) as AsyncIterable<unknown>)
       : (...words) => asWholeCall(store, () => method(...words) as Promise<unknown>);
-  const wrapped = Object.entries(calls).map(([name, method]) => [name, wrap(name, method as Method)]);
+  const wrapped = Object.entries(calls).map(([name, method]) => [name, wrap(name, method as WrappedMethod)]);
   return Object.fromEntries(wrapped) as Calls;
 }
 

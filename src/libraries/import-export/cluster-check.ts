@@ -1,20 +1,22 @@
 /** Finds the records that the cluster would refuse: those outside the token's grants, and those over its limits. */
 import { FlotillaError, type Key, type Principal, type Store } from '../../client/connect.ts';
 import type { ImportRecord } from './dump-parser.ts';
-import { InputError, quoted, type Place } from './input-error.ts';
+import { InputError, quoted, type InputPosition } from './input-error.ts';
 
 /** A record without its value. */
-interface Shape {
-  readonly place: Place | undefined;
+interface RecordOutline {
+  readonly place: InputPosition | undefined;
   readonly key: Buffer;
   readonly valueBytes: number;
   readonly contentType: string;
 }
 
 /** A file of a directory has no place. */
-type CheckedRecord = Pick<ImportRecord, 'key' | 'value' | 'contentType'> & { readonly place?: Place | undefined };
+type CheckedRecord = Pick<ImportRecord, 'key' | 'value' | 'contentType'> & {
+  readonly place?: InputPosition | undefined;
+};
 
-const measures: readonly ((shape: Shape) => number)[] = [
+const measures: readonly ((shape: RecordOutline) => number)[] = [
   ({ key }) => key.length,
   ({ valueBytes }) => valueBytes,
   ({ contentType }) => Buffer.byteLength(contentType),
@@ -33,8 +35,8 @@ export class ClusterCheck {
   readonly #store: Store;
   readonly #grants: readonly (readonly [access: string, prefixes: readonly Buffer[]])[];
   /** For each measure, the largest records in descending order. */
-  readonly #rankings = measures.map((measure) => ({ measure, largest: [] as Shape[] }));
-  readonly #verdicts = new Map<Shape, InputError | undefined>();
+  readonly #rankings = measures.map((measure) => ({ measure, largest: [] as RecordOutline[] }));
+  readonly #verdicts = new Map<RecordOutline, InputError | undefined>();
   #triedValueBytes = suspectValueBytes;
 
   private constructor(store: Store, principal: Principal, reads: boolean) {
@@ -96,7 +98,7 @@ export class ClusterCheck {
   }
 
   /** Safety: the put requires the key both to exist and to be absent, so it never changes anything. */
-  async #probe({ place, key, valueBytes, contentType }: Shape): Promise<InputError | undefined> {
+  async #probe({ place, key, valueBytes, contentType }: RecordOutline): Promise<InputError | undefined> {
     try {
       await this.#store.set(key, Buffer.alloc(valueBytes), { contentType, ifMatch: '*', ifNoneMatch: '*' });
     } catch (error) {

@@ -4,12 +4,12 @@ import { formatName as backupFormatName, incrementFormatName } from '../../api/b
 import type { Fields } from '../../base/shapes.ts';
 import { checkEtcdShape, isEtcdResponse, nestedField } from './etcd-response.ts';
 import { encodingCheck, exportFormatName, exportFormatVersion } from './export-format.ts';
-import { InputError, quoted, unknownFormat, type Place } from './input-error.ts';
+import { InputError, quoted, unknownFormat, type InputPosition } from './input-error.ts';
 import type { JsonObjectText } from './json-splitter.ts';
 import { decoders, type DecodedRecord, type RecordFormat } from './records.ts';
 
 export interface ImportRecord extends DecodedRecord {
-  readonly place: Place;
+  readonly place: InputPosition;
   /** Set in a backup: when it was taken, in ms since 1970. */
   readonly createdAtMs?: number | undefined;
 }

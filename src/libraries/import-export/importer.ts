@@ -12,7 +12,7 @@ export type ImportCounts = Record<'created' | 'replaced' | 'existing' | 'expired
 /** `pruned`: the record has expired, and its key was deleted. */
 export type RecordOutcome = keyof ImportCounts | 'pruned';
 
-export interface WriteOptions extends ImportOptions {
+export interface ImportWriteOptions extends ImportOptions {
   /** The keys that the caller's prune spares. If the record of one has expired since the check, it is deleted here. */
   readonly spared: KeySet | undefined;
 }
@@ -28,7 +28,7 @@ const waveBytesMax = 4 * 1024 * 1024;
 export async function writeDump(
   read: Rereadable,
   store: Store,
-  options: WriteOptions,
+  options: ImportWriteOptions,
   onDone: (outcome: RecordOutcome) => void,
 ): Promise<void> {
   const wave = new Map<string, ImportRecord>();
@@ -50,7 +50,7 @@ export async function writeDump(
   await flush();
 }
 
-async function importRecord(store: Store, record: ImportRecord, options: WriteOptions): Promise<RecordOutcome> {
+async function importRecord(store: Store, record: ImportRecord, options: ImportWriteOptions): Promise<RecordOutcome> {
   const { key, value, contentType } = record;
   const ttlMs = ttlMsOf(record, options);
   if (isSkipped(record, options)) return 'leased';
@@ -75,7 +75,7 @@ async function importRecord(store: Store, record: ImportRecord, options: WriteOp
 async function pruneExpired(
   store: Store,
   key: Buffer,
-  { spared, ifAbsent, dryRun }: WriteOptions,
+  { spared, ifAbsent, dryRun }: ImportWriteOptions,
 ): Promise<RecordOutcome> {
   // With `ifAbsent`, the record would have left a live key alone.
   if (spared?.has(key) !== true || ifAbsent === true) return 'expired';

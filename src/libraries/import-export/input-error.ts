@@ -1,5 +1,5 @@
 /** Where an object begins in the input. */
-export interface Place {
+export interface InputPosition {
   readonly line: number;
   /** Set unless the object is the first on its line. etcd writes all keys on one line. */
   readonly column?: number | undefined;
@@ -8,9 +8,9 @@ export interface Place {
 /** Input that cannot be imported. The message is one or more sentences that do not name the file. */
 export class InputError extends Error {
   override readonly name = 'InputError';
-  readonly place: Place | undefined;
+  readonly place: InputPosition | undefined;
 
-  constructor(message: string, place?: Place) {
+  constructor(message: string, place?: InputPosition) {
     super(message);
     this.place = place;
   }
@@ -18,7 +18,7 @@ export class InputError extends Error {
 
 const unknownFormatStart = 'Unknown format';
 
-export function unknownFormat(finding: string, place?: Place): InputError {
+export function unknownFormat(finding: string, place?: InputPosition): InputError {
   return new InputError(
     `${unknownFormatStart}: ${finding}. Import reads the JSON of "flotilla export", "flotilla scan --json", ` +
       '"etcdctl get --prefix -w json" and "consul kv export", but no etcd or Consul snapshots.',

@@ -12,11 +12,11 @@
  * `client/` has no dependencies. A streaming parser, `@streamparser/json`, also took 1.3 to 1.6 times the CPU time.
  */
 import { lineBytesMax } from '../../api/backup/format.ts';
-import { InputError, unknownFormat, type Place } from './input-error.ts';
+import { InputError, unknownFormat, type InputPosition } from './input-error.ts';
 
 export interface JsonObjectText {
   readonly text: string;
-  readonly place: Place;
+  readonly place: InputPosition;
   readonly parent: 'none' | 'array' | 'kvs';
 }
 
@@ -45,7 +45,7 @@ interface OpenObject {
   tail: string;
   characters: number;
   escapes: number;
-  readonly place: Place;
+  readonly place: InputPosition;
   /** The number of open braces and brackets. */
   depth: number;
 }
@@ -192,7 +192,7 @@ export class JsonSplitter {
     this.#lineStart = newlineAt + 1;
   }
 
-  #placeAt(at: number): Place {
+  #placeAt(at: number): InputPosition {
     return { line: this.#line, column: this.#lastObjectLine === this.#line ? at - this.#lineStart + 1 : undefined };
   }
 }
@@ -201,7 +201,7 @@ function takeText({ earlier, text }: OpenObject): string {
   return earlier.length === 0 ? text : Buffer.concat([...earlier.splice(0), Buffer.from(text)]).toString();
 }
 
-function noRecord(finding: string, place: Place): InputError {
+function noRecord(finding: string, place: InputPosition): InputError {
   const advice = 'If it wraps the records, unwrap them, for example with jq.';
   return new InputError(`This JSON object is ${finding} to be a record. ${advice}`, place);
 }

@@ -31,7 +31,7 @@ interface PendingAdd {
 
 type PreparedAdd = PendingAdd & { readonly addition: Addition };
 
-interface Line {
+interface KeyedAddLine {
   /** In the order of the calls. */
   readonly waiting: Set<PendingAdd>;
   calls: number;
@@ -44,7 +44,7 @@ const timeoutShareMin = 0.25;
 export class KeyedAdds {
   readonly #commit: Commit;
   /** By key. A line exists only while it has calls. */
-  readonly #lines = new Map<string, Line>();
+  readonly #lines = new Map<string, KeyedAddLine>();
   #callsMade = 0;
 
   constructor(commit: Commit) {
@@ -66,7 +66,7 @@ export class KeyedAdds {
     }
   }
 
-  #join(line: Line, pending: PendingAdd, preparing: Promise<Addition>): void {
+  #join(line: KeyedAddLine, pending: PendingAdd, preparing: Promise<Addition>): void {
     const fail = (error: unknown): void => {
       leave(line, pending);
       pending.reject(error);
@@ -80,7 +80,7 @@ export class KeyedAdds {
     }, fail);
   }
 
-  async #drain(line: Line): Promise<void> {
+  async #drain(line: KeyedAddLine): Promise<void> {
     if (line.isCommitting) return;
     line.isCommitting = true;
     for (let group = nextGroup(line); group.length > 0; group = nextGroup(line)) {
@@ -91,7 +91,7 @@ export class KeyedAdds {
   }
 
   /** The calls have the same timeout and signal, so the first has the earliest deadline. */
-  async #settle(line: Line, calls: readonly PreparedAdd[]): Promise<void> {
+  async #settle(line: KeyedAddLine, calls: readonly PreparedAdd[]): Promise<void> {
     const group = rejectLate(calls);
     const [first] = group;
     if (first === undefined) return;
@@ -117,13 +117,13 @@ export class KeyedAdds {
   }
 }
 
-function leave(line: Line, pending: PendingAdd): void {
+function leave(line: KeyedAddLine, pending: PendingAdd): void {
   line.waiting.delete(pending);
   pending.stopWaiting?.();
 }
 
 /** The leading calls that can share a transaction. There are none while the first is still being prepared. */
-function nextGroup({ waiting }: Line): PreparedAdd[] {
+function nextGroup({ waiting }: KeyedAddLine): PreparedAdd[] {
   const group: PreparedAdd[] = [];
   for (const pending of waiting) {
     const { call } = pending.deadline;
@@ -150,7 +150,7 @@ function rejectLate(calls: readonly PreparedAdd[]): PreparedAdd[] {
  * Without a `timeoutMs`, a call waits for as long as those ahead of it succeed, so a burst of any size completes. One
  * that has waited through the whole of a failed commit gives up, or an outage would add the store's timeout per call.
  */
-function rejectWaiting(line: Line, callsBefore: number, cause: FlotillaError): void {
+function rejectWaiting(line: KeyedAddLine, callsBefore: number, cause: FlotillaError): void {
   const detail = `The job was not added, because it waited for an earlier add of its key, which failed (${cause.code}).`;
   for (const pending of line.waiting) {
     if (pending.callNumber > callsBefore || hasTimeout(pending)) continue;

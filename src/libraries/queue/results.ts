@@ -7,7 +7,7 @@ import { refusal } from '../common/errors.ts';
 import { clientLimits } from '../../client/limits.ts';
 import { readResult } from './jobs/kept-results.ts';
 import { stateOf, type QueueKeys } from './jobs/layout.ts';
-import type { Reader } from './jobs/port.ts';
+import type { QueueReader } from './jobs/port.ts';
 import type { JobInfo } from './jobs/records.ts';
 
 /** The pause between two reads is a tenth of the wait so far, within these bounds. */
@@ -28,7 +28,7 @@ export async function waitForResult(store: Store, keys: QueueKeys, id: string, o
     const leftMs = Math.round(startedAtMs + timeoutMs - performance.now());
     return { ...call, timeoutMs: Math.min(Math.max(readMsMin, leftMs), clientLimits.timeoutMsMax) };
   };
-  const reader: Reader = { get: (key) => store.get(key, readOptions()) };
+  const reader: QueueReader = { get: (key) => store.get(key, readOptions()) };
   for (;;) {
     const wanted = [shard.key('jobs', id), shard.key('dead', id), shard.key('dead', id, true)];
     const [data, plainDead, chainedDead] = await store.getMany(wanted, { ...readOptions(), atomic: false });
@@ -56,7 +56,7 @@ export async function waitForResult(store: Store, keys: QueueKeys, id: string, o
  * the commit's writes then finds the job completed.
  */
 export async function readSettledResult(
-  store: Reader,
+  store: QueueReader,
   keys: QueueKeys,
   id: string,
   deadline: Deadline,

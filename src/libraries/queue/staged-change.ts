@@ -6,7 +6,7 @@ import type { Tx } from '../../client/connect.ts';
 import type { Deadline } from '../common/deadline.ts';
 import { inOrderUntil } from '../common/in-order.ts';
 import { allOrNothing } from '../common/transactions.ts';
-import type { KeyRange, QueueTx, StoredValue } from './jobs/port.ts';
+import type { QueueKeyRange, QueueTx, StoredValue } from './jobs/port.ts';
 
 interface StagedPut {
   readonly value: string;
@@ -44,7 +44,7 @@ class StagedTx implements QueueTx {
   }
 
   /** It does not show the staged writes. One transition scans only those places of a line that it has not changed. */
-  scan(range: KeyRange & { readonly limit: number }): AsyncIterable<{ readonly keyText: string }> {
+  scan(range: QueueKeyRange & { readonly limit: number }): AsyncIterable<{ readonly keyText: string }> {
     return this.#tx.scan(range);
   }
 

@@ -4,11 +4,11 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { certificateTrust, type CertificateTrust } from '../sockets/certificate-trust.ts';
 import { decodeText } from '../../base/text-encoding.ts';
-import type { Credentials } from './certificates.ts';
+import type { PemCredentials } from './certificates.ts';
 import { nodeFiles } from './node-config.ts';
 
 export interface Authority {
-  readonly signer: Credentials;
+  readonly signer: PemCredentials;
   /** Every CA that nodes must trust, in PEM. */
   readonly bundle: string;
 }

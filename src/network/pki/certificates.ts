@@ -3,7 +3,7 @@ import { randomBytes, webcrypto, createPrivateKey, KeyObject } from 'node:crypto
 import { isIP } from 'node:net';
 
 /** A certificate and its private key in PEM, named like the options of `node:tls`. */
-export interface Credentials {
+export interface PemCredentials {
   readonly cert: string;
   readonly key: string;
 }
@@ -30,7 +30,7 @@ export const dayMs = 86_400_000;
 const algorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
 
 /** The default name is unique, so that a trust store can hold the CAs of several clusters. */
-export async function createCa(options: Validity & { readonly name?: string } = {}): Promise<Credentials> {
+export async function createCa(options: Validity & { readonly name?: string } = {}): Promise<PemCredentials> {
   const x509 = await loadX509();
   const keys = await generateKeys();
   const certificate = await x509.X509CertificateGenerator.createSelfSigned({
@@ -48,7 +48,7 @@ export async function createCa(options: Validity & { readonly name?: string } = 
 }
 
 /** Issues a certificate with a new key. It serves both ports, and identifies the node when it dials a peer. */
-export async function issueNodeCertificate(ca: Credentials, subject: NodeSubject): Promise<Credentials> {
+export async function issueNodeCertificate(ca: PemCredentials, subject: NodeSubject): Promise<PemCredentials> {
   const x509 = await loadX509();
   const issuer = new x509.X509Certificate(ca.cert);
   const issuerKey = createPrivateKey(ca.key).export({ type: 'pkcs8', format: 'der' });
@@ -94,6 +94,6 @@ function validity({ notBefore, notAfter }: Validity, days: number): Required<Val
   return { notBefore: notBefore ?? new Date(now - dayMs), notAfter: notAfter ?? new Date(now + days * dayMs) };
 }
 
-function credentials(cert: string, key: webcrypto.CryptoKey): Credentials {
+function credentials(cert: string, key: webcrypto.CryptoKey): PemCredentials {
   return { cert: `${cert}\n`, key: KeyObject.from(key).export({ type: 'pkcs8', format: 'pem' }) };
 }

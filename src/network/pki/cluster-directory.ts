@@ -20,7 +20,7 @@ import {
   parseInventory,
   type Inventory,
 } from './inventory.ts';
-import { nodeConfig, nodeFiles, type Membership } from './node-config.ts';
+import { nodeConfig, nodeFiles, type MembershipConfig } from './node-config.ts';
 import { parseNodes, type NodeAddress } from './node-list.ts';
 import { SetupError } from './setup-error.ts';
 import { checkZones, withZoneOfHost } from './zone-checks.ts';
@@ -37,7 +37,7 @@ export const clusterFiles = {
 /** Far more than the inventory of the largest cluster, or a bundle of CAs. */
 const fileBytesMax = 4 * 1024 * 1024;
 
-export interface Target {
+export interface CertificateOutput {
   readonly directory: string;
   /** How long node certificates are valid, unless the CA expires first. */
   readonly days: number;
@@ -60,7 +60,7 @@ interface Issuer {
 
 /** Creates the CA, the tokens and the directories of the initial members. */
 export async function createCluster(
-  target: Target,
+  target: CertificateOutput,
   inventory: Inventory,
   shape: { readonly partitions: number | 'auto'; readonly replicationFactor: number | 'auto' },
 ): Promise<Issued> {
@@ -85,7 +85,7 @@ export async function createCluster(
 }
 
 /** Creates the directories of nodes that join the cluster. `entries` are as for `parseNodes`. */
-export async function addNodes(target: Target, entries: readonly string[]): Promise<Issued> {
+export async function addNodes(target: CertificateOutput, entries: readonly string[]): Promise<Issued> {
   const before = readInventory(target.directory);
   const nodes = parseNodes(entries, before.nodes).map((node) => withZoneOfHost(node, before.nodes));
   const inventory = checkInventory({ ...before, nodes: [...before.nodes, ...nodes] });
@@ -102,7 +102,7 @@ export async function addNodes(target: Target, entries: readonly string[]): Prom
 
 /** Replaces the certificates, keys and CA files of these nodes, or of all if none is named. */
 export async function renewNodes(
-  target: Target & { readonly replacesCa?: boolean | undefined },
+  target: CertificateOutput & { readonly replacesCa?: boolean | undefined },
   nodeIds: readonly string[],
 ): Promise<Issued> {
   const inventory = readInventory(target.directory);
@@ -176,7 +176,7 @@ function whileUnchanged(directory: string, inventory: Inventory, write: () => vo
   }
 }
 
-function issuerOf({ directory, days }: Target, inventory: Inventory, ca: Authority): Issuer {
+function issuerOf({ directory, days }: CertificateOutput, inventory: Inventory, ca: Authority): Issuer {
   const expires = new Date(
     Math.min(Date.now() + days * dayMs, Date.parse(new X509Certificate(ca.signer.cert).validTo)),
   );
@@ -186,7 +186,7 @@ function issuerOf({ directory, days }: Target, inventory: Inventory, ca: Authori
 async function nodeDirectories(
   issuer: Issuer,
   nodes: readonly NodeAddress[],
-  membership: Membership,
+  membership: MembershipConfig,
   joinToken: string,
 ): Promise<File[]> {
   const files: File[] = [];

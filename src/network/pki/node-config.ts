@@ -13,7 +13,7 @@ export const nodeFiles = {
   joinToken: 'join.token',
 } as const;
 
-export type Membership =
+export type MembershipConfig =
   | {
       readonly type: 'bootstrap';
       readonly nodes: readonly NodeAddress[];
@@ -31,7 +31,7 @@ const joinUrlsMax = 64;
 const diskReserves = { diskFreeBytesMin: 1024, diskFreeBytesMargin: 256, diskFreeBytesStop: 256 } as const;
 
 /** Every path is relative to the file, so that the directory can be copied anywhere. */
-export function nodeConfig(inventory: Inventory, node: NodeAddress, membership: Membership): string {
+export function nodeConfig(inventory: Inventory, node: NodeAddress, membership: MembershipConfig): string {
   const { clusterName, nodes, leaders, leaderZones } = inventory;
   const host = bindAddress(node.host);
   const auth = { required: true, joinTokenFile: nodeFiles.joinToken };

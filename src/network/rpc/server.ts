@@ -11,13 +11,13 @@ export interface RpcRegistry {
   register<Request, Response>(rpc: Rpc<Request, Response>, handler: NoInfer<Handler<Request, Response>>): void;
 }
 
-interface Route {
+interface RpcRoute {
   readonly lane: PeerLane | undefined;
   readonly serve: (payload: unknown, from: NodeId) => unknown;
 }
 
 export class RpcServer implements RpcRegistry {
-  readonly #routes = new Map<string, Route>();
+  readonly #routes = new Map<string, RpcRoute>();
   readonly #unknownReason: string | undefined;
   #inFlight = 0;
   #draining = false;

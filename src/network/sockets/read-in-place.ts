@@ -29,7 +29,7 @@ export function readInPlace(accepted: Socket, onBytes: OnBytes): Socket {
 }
 
 /** Undocumented fields of a socket: its native handle, and the server that counts it as open. */
-interface PrivateFields {
+interface ReadBufferInternals {
   _handle?: { readonly useUserBuffer?: unknown } | null;
   _server?: unknown;
   server?: unknown;
@@ -39,7 +39,7 @@ interface PrivateFields {
  * Node has no `onread` option for accepted sockets, so this moves the native handle into a new socket that has one.
  * Returns undefined, leaving `accepted` as it was, unless Node's internals look as expected.
  */
-function moveHandle(accepted: Socket & PrivateFields, onBytes: OnBytes): Socket | undefined {
+function moveHandle(accepted: Socket & ReadBufferInternals, onBytes: OnBytes): Socket | undefined {
   // A TLS socket keeps its session in the socket object, so its handle cannot move.
   if ('encrypted' in accepted) return undefined;
   // Its first bytes were read to tell it from TLS, and wait in the socket object.
@@ -47,7 +47,7 @@ function moveHandle(accepted: Socket & PrivateFields, onBytes: OnBytes): Socket 
   const { _handle: handle, _server: server } = accepted;
   if (typeof handle?.useUserBuffer !== 'function' || !(server instanceof Server)) return undefined;
   const options = { handle, allowHalfOpen: accepted.allowHalfOpen, onread: sharedBufferReader(onBytes) };
-  const socket: Socket & PrivateFields = new Socket(options as SocketConstructorOpts);
+  const socket: Socket & ReadBufferInternals = new Socket(options as SocketConstructorOpts);
   // The `handle` option is documented only for a `BoundSocket`. A socket that ignored it holds no resources.
   if (socket._handle !== handle) return undefined;
   socket._server = server;

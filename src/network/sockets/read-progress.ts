@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 
 /** Undocumented fields of a TLS socket: its native handle, and the TCP handle below that. */
-interface PrivateFields {
+interface ReadProgressInternals {
   readonly _handle?: { readonly _parent?: { readonly bytesRead?: unknown } } | null;
 }
 
@@ -10,6 +10,6 @@ interface PrivateFields {
  * shows progress earlier. Always 0 for a plaintext socket, and if Node's internals do not look as expected.
  */
 export function encryptedBytesRead(socket: Socket): number {
-  const bytesRead = (socket as PrivateFields)._handle?._parent?.bytesRead;
+  const bytesRead = (socket as ReadProgressInternals)._handle?._parent?.bytesRead;
   return typeof bytesRead === 'number' ? bytesRead : 0;
 }

@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 
 /** Undocumented fields of a socket. Node's own socket timeout uses `writeQueueSize` in the same way. */
-interface PrivateFields {
+interface WriteProgressInternals {
   readonly _handle?: Handle | null;
 }
 
@@ -18,7 +18,7 @@ interface Handle {
  * progress until it ends.
  */
 export function bytesFlushed(socket: Socket): number {
-  const handle = (socket as PrivateFields)._handle;
+  const handle = (socket as WriteProgressInternals)._handle;
   const { bytesWritten, writeQueueSize } = handle?._parent ?? handle ?? {};
   if (typeof bytesWritten === 'number' && typeof writeQueueSize === 'number') return bytesWritten - writeQueueSize;
   return socket.bytesWritten - socket.writableLength;

@@ -9,7 +9,7 @@ import { payloadBytes } from './payloads.ts';
 import { requestFailure, type EncodedRequest } from './requests.ts';
 
 /** A request that waits for the connection to open. */
-interface WaitingRequest {
+interface QueuedBulkRequest {
   readonly request: EncodedRequest;
   /** By the monotonic clock. */
   readonly endsAtMs: number;
@@ -22,7 +22,7 @@ export class BulkLane {
   /** The address of the main lane. */
   readonly #address: () => PeerAddress;
   readonly #context: TransportContext;
-  readonly #waiting = new Set<WaitingRequest>();
+  readonly #waiting = new Set<QueuedBulkRequest>();
   #waitingBytes = 0;
   #outbound: Outbound | undefined;
   #usedAtMs = 0;
@@ -98,7 +98,7 @@ export class BulkLane {
   #wait(request: EncodedRequest, timeoutMs: number): Promise<unknown> {
     const { clock } = this.#context;
     return new Promise((resolve, reject) => {
-      const waiting: WaitingRequest = {
+      const waiting: QueuedBulkRequest = {
         request,
         endsAtMs: clock.monotonicMs() + timeoutMs,
         resolve,
@@ -128,7 +128,7 @@ export class BulkLane {
     }
   }
 
-  #remove(waiting: WaitingRequest): void {
+  #remove(waiting: QueuedBulkRequest): void {
     waiting.cancelTimeout();
     this.#waiting.delete(waiting);
     this.#waitingBytes -= payloadBytes(waiting.request.payload);

@@ -38,14 +38,14 @@ export function remoteFailure(reason: string): Error & RequestFailure {
   return requestFailure({ sent: true, reason, kind: remoteFailureKind(reason) });
 }
 
-interface WaitingRequest {
+interface OutstandingRequest {
   /** Cleared once settled, because this object can stay reachable for long and must not retain the response. */
-  settlement: Settlement | undefined;
+  settlement: RequestResolvers | undefined;
   /** Some of its bytes may have been sent. Never reset. */
   sent: boolean;
 }
 
-interface Settlement {
+interface RequestResolvers {
   readonly resolve: (value: unknown) => void;
   readonly reject: (failure: RequestFailure) => void;
   readonly cancelTimeout: () => void;
@@ -54,8 +54,8 @@ interface Settlement {
 /** The pending requests of one connection. Each is settled exactly once. */
 export class RequestTable {
   readonly #clock: Clock;
-  readonly #waiting = new Map<number, WaitingRequest>();
-  #unsent: WaitingRequest[] = [];
+  readonly #waiting = new Map<number, OutstandingRequest>();
+  #unsent: OutstandingRequest[] = [];
   #lastId = 0;
 
   constructor(clock: Clock) {
@@ -82,7 +82,7 @@ export class RequestTable {
         request.sent = true;
         this.fail(id, `no response within ${timeoutMs} ms`);
       });
-      const request: WaitingRequest = { settlement: { resolve, reject, cancelTimeout }, sent: false };
+      const request: OutstandingRequest = { settlement: { resolve, reject, cancelTimeout }, sent: false };
       this.#waiting.set(id, request);
       this.#unsent.push(request);
     });
@@ -114,7 +114,7 @@ export class RequestTable {
     for (const id of [...this.#waiting.keys()]) this.fail(id, reason);
   }
 
-  #remove(id: number): { readonly settlement: Settlement; readonly sent: boolean } | undefined {
+  #remove(id: number): { readonly settlement: RequestResolvers; readonly sent: boolean } | undefined {
     const request = this.#waiting.get(id);
     if (request?.settlement === undefined) return undefined;
     const { settlement, sent } = request;

@@ -4,10 +4,13 @@
  */
 import { asBuffer } from '../../base/bytes.ts';
 import type { Operation } from '../../core/kv/commands/operation.ts';
-import type { JsonResult } from './parse/json-operations.ts';
+import type { JsonOperationResult } from './parse/json-operations.ts';
 
 /** Gives each overwritten value an ETag that matches no stored version: `"1-42.3"` for the put at position 3. */
-export function retagOverwritten(operations: readonly Operation[], results: readonly JsonResult[]): JsonResult[] {
+export function retagOverwritten(
+  operations: readonly Operation[],
+  results: readonly JsonOperationResult[],
+): JsonOperationResult[] {
   const keys = operations.map(({ key }) => asBuffer(key).toString('latin1'));
   const lastPut = new Map<string, number>();
   for (const [i, key] of keys.entries()) if (writesValue(operations[i])) lastPut.set(key, i);

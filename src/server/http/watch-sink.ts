@@ -11,21 +11,21 @@ import type { Exchange } from './server/exchange.ts';
 import { oneLineJson } from './json-line.ts';
 
 /** An event with data is `head`, the data in JSON, and `tail`. */
-export interface Format {
+export interface WatchStreamFormat {
   /** An `end` has no cursor. */
   readonly head: (event: string, cursor: string | undefined) => string;
   readonly tail: string;
   readonly withoutData: (event: string, cursor: string) => string;
 }
 
-export const asEvents: Format = {
+export const asEvents: WatchStreamFormat = {
   head: (event, cursor) => `${cursor === undefined ? '' : `id: ${cursor}\n`}event: ${event}\ndata: `,
   tail: '\n\n',
   // An EventSource drops an event that has no data.
   withoutData: (event, cursor) => `id: ${cursor}\nevent: ${event}\ndata: {}\n\n`,
 };
 
-export const asLines: Format = {
+export const asLines: WatchStreamFormat = {
   // Neither an event's name nor a cursor needs escaping.
   head: (event, cursor) => `{"event":"${event}",${cursor === undefined ? '' : `"cursor":"${cursor}",`}"data":`,
   tail: '}\n',
@@ -76,7 +76,7 @@ export class SharedBodies {
 export interface SinkOptions {
   readonly exchange: Exchange;
   readonly stream: ResponseStream;
-  readonly format: Format;
+  readonly format: WatchStreamFormat;
   readonly bodies: SharedBodies;
   readonly problemOf: (end: WatchEnd) => object;
 }

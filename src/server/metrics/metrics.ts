@@ -5,7 +5,7 @@
 import { Registry } from 'prom-client';
 import { residentBytes } from '../../base/resident-memory.ts';
 import type { Activity } from '../../cluster/admin/history-buffer.ts';
-import type { Counters } from '../../cluster/admin/node-stats.ts';
+import type { NodeCounters } from '../../cluster/admin/node-stats.ts';
 import type { MetricsConfig } from '../../config/config.ts';
 import type { Certificates } from '../../network/sockets/certificates.ts';
 import { NodeGauges } from './node-gauges.ts';
@@ -48,7 +48,7 @@ export class Metrics implements HttpMetrics {
   }
 
   /** The few figures that `GET /v1/cluster/stats` reports. Much cheaper than a scrape. */
-  counters(): Counters {
+  counters(): NodeCounters {
     return { requests: this.requests.summary(), fsync: { seconds: this.storage.fsyncSeconds() } };
   }
 

@@ -8,7 +8,7 @@ import type { GroupReadings } from '../../cluster/host/group-host.ts';
 import type { ErrorCode } from '../../api/errors.ts';
 
 /** The simple routes count as get, put or delete. `none`: the response was sent before routing. */
-export type Operation =
+export type OperationLabel =
   | 'get'
   | 'put'
   | 'delete'
@@ -50,7 +50,7 @@ export type RequestOutcome =
 /** Called for every request, so it must be cheap. */
 export interface RequestMeter {
   /** `ms` runs from the request's headers until the response is written, or until its stream starts. */
-  responded(operation: Operation, outcome: RequestOutcome, ms: number): void;
+  responded(operation: OperationLabel, outcome: RequestOutcome, ms: number): void;
   /** One operation or transaction within a `batch` or `batches` request has ended. */
   batched(operation: BatchedOperation, outcome: RequestOutcome): void;
   refused(code: ErrorCode): void;

@@ -1,15 +1,15 @@
 /** The duration, outcome and error code of requests. */
 import { Counter, Gauge, type Registry } from 'prom-client';
 import { errorCodes, type ErrorCode } from '../../api/errors.ts';
-import type { Counters } from '../../cluster/admin/node-stats.ts';
-import type { BatchedOperation, HttpReadings, Operation, RequestMeter, RequestOutcome } from './ports.ts';
+import type { NodeCounters } from '../../cluster/admin/node-stats.ts';
+import type { BatchedOperation, HttpReadings, OperationLabel, RequestMeter, RequestOutcome } from './ports.ts';
 import { TalliedHistogram, type Tally } from './tallies.ts';
 
 /** In seconds. A put on an idle node takes a few ms, mostly for the disk. The default deadline is 5 s. */
 const durationBounds = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
 
 /** The operations that the statistics count. Monitoring requests would swamp the figures of a quiet cluster. */
-const dataOperations: readonly Operation[] = [
+const dataOperations: readonly OperationLabel[] = [
   'get',
   'put',
   'delete',
@@ -24,12 +24,12 @@ const dataOperations: readonly Operation[] = [
 ];
 const errorOutcomes: readonly RequestOutcome[] = ['overloaded', 'unavailable', 'unknown', 'error'];
 
-type Labels = 'operation' | 'outcome';
+type RequestLabelName = 'operation' | 'outcome';
 
 export class RequestMetrics implements RequestMeter {
-  readonly #duration: TalliedHistogram<Labels>;
+  readonly #duration: TalliedHistogram<RequestLabelName>;
   /** One per pair of operation and outcome, created on first use. */
-  readonly #tallies = new Map<Operation, Map<RequestOutcome, Tally<Labels>>>();
+  readonly #tallies = new Map<OperationLabel, Map<RequestOutcome, Tally<RequestLabelName>>>();
   readonly #refusals = new Map<ErrorCode, Counter.Internal>();
   readonly #batched = new Map<BatchedOperation, Map<RequestOutcome, number>>();
   readonly #slow: Counter;
@@ -45,7 +45,7 @@ export class RequestMetrics implements RequestMeter {
       bounds: durationBounds,
       registry,
     });
-    const operations: Counter<Labels> = new Counter({
+    const operations: Counter<RequestLabelName> = new Counter({
       name: 'flotilla_operations_total',
       help: 'Counter, operations: on data, by operation and outcome. Those in a batch count one by one.',
       labelNames: ['operation', 'outcome'],
@@ -79,9 +79,10 @@ export class RequestMetrics implements RequestMeter {
     });
   }
 
-  responded(operation: Operation, outcome: RequestOutcome, ms: number): void {
+  responded(operation: OperationLabel, outcome: RequestOutcome, ms: number): void {
     let outcomes = this.#tallies.get(operation);
-    if (outcomes === undefined) this.#tallies.set(operation, (outcomes = new Map<RequestOutcome, Tally<Labels>>()));
+    if (outcomes === undefined)
+      this.#tallies.set(operation, (outcomes = new Map<RequestOutcome, Tally<RequestLabelName>>()));
     let tally = outcomes.get(outcome);
     if (tally === undefined) outcomes.set(outcome, (tally = this.#duration.tally({ operation, outcome })));
     tally.observe(ms / 1000);
@@ -94,7 +95,7 @@ export class RequestMetrics implements RequestMeter {
   }
 
   /** Derived when read, so single-key requests cost nothing extra. A batch itself counts only if it is refused. */
-  *#operations(): Generator<{ operation: Operation | BatchedOperation; outcome: RequestOutcome; count: number }> {
+  *#operations(): Generator<{ operation: OperationLabel | BatchedOperation; outcome: RequestOutcome; count: number }> {
     for (const { operation, outcome, count } of this.#dataRequests()) {
       const isBatch = operation === 'batch' || operation === 'batches';
       if (!isBatch || outcome !== 'ok') yield { operation, outcome, count };
@@ -113,7 +114,7 @@ export class RequestMetrics implements RequestMeter {
     return { operations, errors };
   }
 
-  summary(): Counters['requests'] {
+  summary(): NodeCounters['requests'] {
     let counts = [...durationBounds, Infinity].map(() => 0);
     let [total, errors] = [0, 0];
     for (const { operation, outcome, count, tally } of this.#dataRequests()) {
@@ -126,7 +127,12 @@ export class RequestMetrics implements RequestMeter {
   }
 
   /** The requests for data, and those that were shed before their operation was known. */
-  *#dataRequests(): Generator<{ operation: Operation; outcome: RequestOutcome; count: number; tally: Tally<Labels> }> {
+  *#dataRequests(): Generator<{
+    operation: OperationLabel;
+    outcome: RequestOutcome;
+    count: number;
+    tally: Tally<RequestLabelName>;
+  }> {
     for (const [operation, outcomes] of this.#tallies) {
       for (const [outcome, tally] of outcomes) {
         // A redirected request counts at the leader.

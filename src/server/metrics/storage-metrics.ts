@@ -4,13 +4,13 @@ import type { Histogram } from '../../cluster/admin/node-stats.ts';
 import type { StorageMeter } from '../../core/ports/meters.ts';
 import { TalliedHistogram, type Tally } from './tallies.ts';
 
-type Database = 'log' | 'state';
+type DatabaseLabel = 'log' | 'state';
 
 const KiB = 1024;
 const durationBounds = [0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5];
 
 export class StorageMetrics implements StorageMeter {
-  readonly #databases: Readonly<Record<Database, BatchHistograms>>;
+  readonly #databases: Readonly<Record<DatabaseLabel, BatchHistograms>>;
 
   constructor(registry: Registry) {
     const duration = new TalliedHistogram<'database'>({
@@ -31,7 +31,7 @@ export class StorageMetrics implements StorageMeter {
       bounds: [1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024],
       registry,
     });
-    const of = (database: Database): BatchHistograms => ({
+    const of = (database: DatabaseLabel): BatchHistograms => ({
       duration: duration.tally({ database }),
       bytes: size.tally({ database }),
       items: items.tally({ database }),
@@ -44,7 +44,10 @@ export class StorageMetrics implements StorageMeter {
     return { bounds: durationBounds, counts: [...this.#databases.log.duration.counts] };
   }
 
-  batchBegun(database: Database, { items, bytes }: { readonly items: number; readonly bytes: number }): () => void {
+  batchBegun(
+    database: DatabaseLabel,
+    { items, bytes }: { readonly items: number; readonly bytes: number },
+  ): () => void {
     const histograms = this.#databases[database];
     const startedAt = performance.now();
     return () => {

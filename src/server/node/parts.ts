@@ -2,7 +2,7 @@
 import type { SecretBytes } from '../../api/tokens.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { Logger } from '../../base/logger.ts';
-import type { DialTarget } from '../../cluster/addresses/dial-list.ts';
+import type { DialListEntry } from '../../cluster/addresses/dial-list.ts';
 import type { EventLogPorts } from '../../cluster/admin/event-log.ts';
 import type { Activity } from '../../cluster/admin/history-buffer.ts';
 import type { NodeMeasurements } from '../../cluster/admin/node-stats.ts';
@@ -98,11 +98,11 @@ export interface NodeParts {
 export interface NodeTransport extends Transport {
   /** Call it once the cluster is bootstrapped. Later connections carry the id. */
   setClusterId(clusterId: string): void;
-  setPeers(peers: readonly DialTarget[]): void;
+  setPeers(peers: readonly DialListEntry[]): void;
   /** Closes the connections that the binding's `exclusions` would refuse now. */
   dropExcluded?(): void;
   /** Sends a removed node its notice, if it listens at this address. */
-  dismiss?(target: DialTarget): void;
+  dismiss?(target: DialListEntry): void;
   /** Sends one request to a node of another cluster. */
   probe?(request: ProbeRequest): Promise<unknown>;
   close(): Promise<void>;

@@ -5,7 +5,7 @@
 import { readdirSync } from 'node:fs';
 import { certificateTrust } from '../../network/sockets/certificate-trust.ts';
 import { residentBytes } from '../../base/resident-memory.ts';
-import type { Counters, NodeMeasurements, TlsStats } from '../../cluster/admin/node-stats.ts';
+import type { NodeCounters, NodeMeasurements, TlsStats } from '../../cluster/admin/node-stats.ts';
 import type { Certificates } from '../../network/sockets/certificates.ts';
 import { descriptorLimit } from '../../storage/leveldb/descriptor-limit.ts';
 
@@ -16,7 +16,7 @@ export interface FigureSources {
   readonly version: string;
   readonly certificates: Pick<Certificates, 'readings' | 'current'> | undefined;
   /** Undefined early in the start. */
-  readonly counters: () => Counters | undefined;
+  readonly counters: () => NodeCounters | undefined;
 }
 
 export function processFigures({ version, certificates, counters }: FigureSources): () => NodeMeasurements | undefined {

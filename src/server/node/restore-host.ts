@@ -29,9 +29,9 @@ import type { Fields } from '../../base/shapes.ts';
 import {
   blocked,
   type AttemptCall,
-  type Blocked,
-  type Done,
-  type KeyPage,
+  type RestoreBlocked,
+  type RestoreCallDone,
+  type RestoreKeyPage,
   type RestoreBackend,
 } from '../service/restore/backend.ts';
 import type { HostedReplicas } from '../../cluster/host/hosted-replicas.ts';
@@ -60,7 +60,7 @@ const appliedSchema = v.object({
   /** It is checked here, but stays encoded, because a local leader's response passes no decoder. */
   lineage: field.lenient(v.pipe(field.decodedBy(decodeLineage), v.transform(encodeLineage))),
 });
-type Applied = Infer<typeof appliedSchema>;
+type AppliedRestoreStep = Infer<typeof appliedSchema>;
 
 const stepSchema = v.object({
   // Safety: a command that cannot be decoded would stop every replica.
@@ -69,10 +69,10 @@ const stepSchema = v.object({
     v.check((body) => isRestore(body, (bytes) => decodeCommand(bytes).command)),
   ),
 });
-type StepRequest = Infer<typeof stepSchema>;
+type RestoreStepRequest = Infer<typeof stepSchema>;
 
 const leftoversSchema = v.object({ attempt: field.count, from: field.bytes });
-type LeftoversRequest = Infer<typeof leftoversSchema>;
+type RestoreLeftoversRequest = Infer<typeof leftoversSchema>;
 
 const raiseSchema = v.object({ attempt: field.count, generation: generationSchema });
 type RaiseRequest = Infer<typeof raiseSchema>;
@@ -80,7 +80,7 @@ type RaiseRequest = Infer<typeof raiseSchema>;
 const recordSchema = v.object({ generation: generationSchema });
 type RecordRequest = Infer<typeof recordSchema>;
 
-const done: Done = { type: 'done' };
+const done: RestoreCallDone = { type: 'done' };
 const leftoversPage = { limit: 1000, bytesMax: 32 * 1024 };
 const mapRecordsPerEntry = 64;
 
@@ -88,28 +88,28 @@ export class RestoreHost implements RestoreBackend {
   readonly #ports: RestoreHostPorts;
   readonly #leaderCalls: LeaderCalls;
 
-  readonly #step: LeaderCall<StepRequest, Applied | Blocked> = {
+  readonly #step: LeaderCall<RestoreStepRequest, AppliedRestoreStep | RestoreBlocked> = {
     kind: 'restore.step',
     payload: stepSchema,
     result: v.variant('type', [appliedSchema, blockedSchema]),
     handle: (partition, { body }, deadlineAt) => this.#propose(partition, body, deadlineAt),
   };
 
-  readonly #leftovers: LeaderCall<LeftoversRequest, KeyPage | Blocked> = {
+  readonly #leftovers: LeaderCall<RestoreLeftoversRequest, RestoreKeyPage | RestoreBlocked> = {
     kind: 'restore.leftovers',
     payload: leftoversSchema,
     result: v.variant('type', [keyPageSchema, blockedSchema]),
     handle: (partition, request) => this.#asLeader(partition, (replica) => this.#listKeys(replica, request)),
   };
 
-  readonly #raise: LeaderCall<RaiseRequest, Done | Blocked> = {
+  readonly #raise: LeaderCall<RaiseRequest, RestoreCallDone | RestoreBlocked> = {
     kind: 'restore.raise',
     payload: raiseSchema,
     result: doneOrBlockedSchema,
     handle: (partition, request) => this.#asLeader(partition, (replica) => raiseGeneration(replica, request)),
   };
 
-  readonly #record: LeaderCall<RecordRequest, Done | Blocked> = {
+  readonly #record: LeaderCall<RecordRequest, RestoreCallDone | RestoreBlocked> = {
     kind: 'restore.record',
     payload: recordSchema,
     result: doneOrBlockedSchema,
@@ -129,7 +129,11 @@ export class RestoreHost implements RestoreBackend {
     this.#leaderCalls.register(server, this.#record);
   }
 
-  async step(partition: PartitionId, command: RestoreCommand, deadlineAt: number): Promise<RestoreResult | Blocked> {
+  async step(
+    partition: PartitionId,
+    command: RestoreCommand,
+    deadlineAt: number,
+  ): Promise<RestoreResult | RestoreBlocked> {
     const response = await this.#call(this.#step, { partition, payload: { body: encodeCommand(command) }, deadlineAt });
     if (response.type === 'blocked') return response;
     // Safety: the restore must close every partition, so the map must have all that were split from this one.
@@ -141,28 +145,32 @@ export class RestoreHost implements RestoreBackend {
     return decodeResult(asBuffer(response.result)) as RestoreResult;
   }
 
-  leftovers(from: Uint8Array, { attempt, ...call }: AttemptCall): Promise<KeyPage | Blocked> {
+  leftovers(from: Uint8Array, { attempt, ...call }: AttemptCall): Promise<RestoreKeyPage | RestoreBlocked> {
     return this.#call(this.#leftovers, { ...call, payload: { attempt, from } });
   }
 
-  raiseGeneration(generation: number, { attempt, ...call }: AttemptCall): Promise<Done | Blocked> {
+  raiseGeneration(generation: number, { attempt, ...call }: AttemptCall): Promise<RestoreCallDone | RestoreBlocked> {
     return this.#call(this.#raise, { ...call, payload: { attempt, generation } });
   }
 
-  recordGeneration(generation: number, deadlineAt: number): Promise<Done | Blocked> {
+  recordGeneration(generation: number, deadlineAt: number): Promise<RestoreCallDone | RestoreBlocked> {
     return this.#call(this.#record, { partition: metadataPartition, payload: { generation }, deadlineAt });
   }
 
   async #call<Payload extends Fields, Reply extends Fields>(
     call: LeaderCall<Payload, Reply>,
     args: LeaderCallArgs<Payload>,
-  ): Promise<Reply | Blocked> {
+  ): Promise<Reply | RestoreBlocked> {
     if (this.#ports.isStopped()) return blocked('the node that runs the restore is shutting down', true);
     const response = await this.#leaderCalls.ask(call, args);
     return isUnanswered(response) ? blocked('no leader responds') : response;
   }
 
-  async #propose(partition: PartitionId, body: Uint8Array, deadlineAt: number): Promise<Applied | Blocked | undefined> {
+  async #propose(
+    partition: PartitionId,
+    body: Uint8Array,
+    deadlineAt: number,
+  ): Promise<AppliedRestoreStep | RestoreBlocked | undefined> {
     // The log stamps and keeps the body, and the request may be retried.
     const request = { type: 'write', partition, body: Buffer.from(body) } as const;
     const outcome = await this.#ports.replicas.execute(partition, request, deadlineAt);
@@ -193,7 +201,10 @@ export class RestoreHost implements RestoreBackend {
   }
 
   /** No quorum is needed: once the attempt's `close` is applied, no key is added until it loads. */
-  async #listKeys(replica: Replica, { attempt, from }: LeftoversRequest): Promise<KeyPage | Blocked> {
+  async #listKeys(
+    replica: Replica,
+    { attempt, from }: RestoreLeftoversRequest,
+  ): Promise<RestoreKeyPage | RestoreBlocked> {
     if (replica.restoreRecord().attempt < attempt) return blocked('its leader lags behind');
     const range = {
       from,
@@ -212,7 +223,7 @@ export class RestoreHost implements RestoreBackend {
   }
 
   /** Each write compares the revisions that it read, so it cannot undo a replica move. */
-  async #writeMap(generation: number, deadlineAt: number): Promise<Done | Blocked> {
+  async #writeMap(generation: number, deadlineAt: number): Promise<RestoreCallDone | RestoreBlocked> {
     const { map, metadata, replicas } = this.#ports;
     if (!metadata.loaded) return blocked('its leader is still starting');
     const changes = map.partitions.flatMap(({ id }) => {
@@ -244,7 +255,7 @@ export class RestoreHost implements RestoreBackend {
  *   with entries of the old one, or outlive a truncation. But everything before this entry is applied and leaves the
  *   partition closed, and a closed partition gives out no positions.
  */
-function raiseGeneration(replica: Replica, { attempt, generation }: RaiseRequest): Done | Blocked {
+function raiseGeneration(replica: Replica, { attempt, generation }: RaiseRequest): RestoreCallDone | RestoreBlocked {
   const record = replica.restoreRecord();
   if (record.attempt > attempt || replica.configuration().configuration.generation >= generation) return done;
   const isIdle = replica.machineState().appliedIndex === replica.status().lastIndex;

@@ -15,7 +15,7 @@ import {
 import { mapOfBootstrap, type SurvivorInventory } from './survey.ts';
 import { verdictOf, type RecoveredReplica, type RecoveryDecision } from './verdicts.ts';
 
-export interface Decision extends RecoveredSplits {
+export interface ClusterRecoveryPlan extends RecoveredSplits {
   /** A hash of the decision, by which the operator confirms that all survivors agree. */
   readonly name: string;
   readonly lost: readonly LostNode[];
@@ -29,7 +29,7 @@ export interface Decision extends RecoveredSplits {
 }
 
 export type Decided =
-  | ({ readonly type: 'decided' } & Decision)
+  | ({ readonly type: 'decided' } & ClusterRecoveryPlan)
   /** One line each. */
   | { readonly type: 'refused'; readonly problems: readonly string[] };
 

@@ -20,7 +20,7 @@ import {
 import type { OfflineStorage, GroupRecovery } from '../../storage/forced-recovery.ts';
 import { openQuarantineStore } from '../../storage/directory/quarantine-store.ts';
 import { readQuarantineMarker } from '../../storage/directory/quarantine-directory.ts';
-import type { Decision } from './decide.ts';
+import type { ClusterRecoveryPlan } from './decide.ts';
 import { surveyOf, type SurvivorInventory, type SurveyedReplica } from './survey.ts';
 import { votersOf, type RecoveredReplica, type RecoveryDecision } from './verdicts.ts';
 
@@ -31,20 +31,20 @@ export interface Survivor {
   /** A recovery that was interrupted after its log batch. One that was interrupted earlier has changed nothing. */
   readonly unfinished: RecoveryBegun | undefined;
   /** Recovers this node's partitions and fences the lost nodes. Returns the path of the audit file. */
-  recover(decision: Decision, confirmed: RecoveryBegun['confirmed']): Promise<string>;
+  recover(decision: ClusterRecoveryPlan, confirmed: RecoveryBegun['confirmed']): Promise<string>;
   /** Completes a recovery whose log batch is durable. Returns the path of the audit file. */
   finish(begun: RecoveryBegun): string;
   /** Releases the directory lock. */
   close(): Promise<void>;
 }
 
-export type Opened =
+export type OpenSurvivorResult =
   | { readonly type: 'opened'; readonly survivor: Survivor }
   /** `problem` is a message for the operator. No data was changed. */
   | { readonly type: 'refused'; readonly problem: string };
 
 /** Locks the directory and runs the startup checks, which counts as a node start. Rejects with a StorageCorruption. */
-export async function openSurvivor(directory: string): Promise<Opened> {
+export async function openSurvivor(directory: string): Promise<OpenSurvivorResult> {
   const owner = fs.existsSync(directory) ? ownerOf(directory) : undefined;
   if (owner === undefined) return { type: 'refused', problem: `${directory} contains no Flotilla data` };
   let identity: OpenIdentity;
@@ -118,7 +118,7 @@ class StoppedNode implements Survivor {
    * completion. The batch is the commit point. A crash before it changes nothing; after it, `finish` performs the
    * last two steps.
    */
-  async recover(decision: Decision, confirmed: RecoveryBegun['confirmed']): Promise<string> {
+  async recover(decision: ClusterRecoveryPlan, confirmed: RecoveryBegun['confirmed']): Promise<string> {
     const own = decision.beginnings.filter(({ nodeId }) => nodeId === this.survey.nodeId);
     const begun = this.#begun(decision, confirmed);
     appendAudit(this.#directory, begun);
@@ -167,7 +167,7 @@ class StoppedNode implements Survivor {
     }
   }
 
-  #begun(decision: Decision, confirmed: RecoveryBegun['confirmed']): RecoveryBegun {
+  #begun(decision: ClusterRecoveryPlan, confirmed: RecoveryBegun['confirmed']): RecoveryBegun {
     const { nodeId, clusterName, clusterId } = this.survey;
     return {
       event: 'begun',
@@ -234,7 +234,7 @@ function auditOf(verdict: RecoveryDecision, self: NodeId): readonly AuditedParti
   ];
 }
 
-function groupRecoveryOf(beginning: RecoveredReplica, { directory, entries }: Decision): GroupRecovery {
+function groupRecoveryOf(beginning: RecoveredReplica, { directory, entries }: ClusterRecoveryPlan): GroupRecovery {
   const { partition, replicaId, index, term } = beginning;
   const configuration = encodeConfiguration(beginning.configuration);
   const first: Entry = { index, term, kind: EntryKind.configuration, body: configuration };

@@ -39,13 +39,17 @@ export type Permission = 'token' | 'lease' | 'status' | 'monitor' | 'join' | 'ba
 export type AccessKind = 'read' | 'write';
 
 /** The keys with `from` <= key < `to` in byte order. Without `to` there is no upper bound. */
-export interface KeyBounds {
+export interface AccessBounds {
   readonly from: Uint8Array;
   readonly to: Uint8Array | undefined;
 }
 
 /** Returns undefined if the access is allowed. It runs on the single-key hot path. */
-export type Authorize = (principal: Principal, kind: AccessKind, keys: Uint8Array | KeyBounds) => Refusal | undefined;
+export type Authorize = (
+  principal: Principal,
+  kind: AccessKind,
+  keys: Uint8Array | AccessBounds,
+) => Refusal | undefined;
 
 /** The checks that `KvService` makes before it sends anything. */
 export interface KeyAccess {

@@ -9,7 +9,7 @@ import { isRefusal, type Refusal } from './refusal.ts';
 export { metadataPartition } from '../../cluster/map/records.ts';
 
 type Guarded = keyof typeof adminRules;
-type Change = (...call: unknown[]) => Promise<{ readonly type: string }>;
+type AdminMutation = (...call: unknown[]) => Promise<{ readonly type: string }>;
 type OrRefusal<Result> = Result extends Promise<infer Value> ? Promise<Value | Refusal> | Refusal : Result | Refusal;
 type GuardedCalls = {
   readonly [Name in Guarded]: (
@@ -24,8 +24,8 @@ export function guardAdmin(admin: Admin, access: AccessControl, audit: AuditLog)
   const guard =
     (name: Guarded) =>
     (principal: Principal, ...call: unknown[]): unknown => {
-      const rule = adminRules[name] as AdminRule<Change>;
-      const run = () => (admin[name] as Change)(...call);
+      const rule = adminRules[name] as AdminRule<AdminMutation>;
+      const run = () => (admin[name] as AdminMutation)(...call);
       if (typeof rule === 'string') return access.check(principal, rule, 'cluster.read') ?? run();
       const { permission, dryRun = false, ...change } = rule(...call);
       const refused = access.check(principal, permission, change.action);

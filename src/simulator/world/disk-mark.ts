@@ -1,6 +1,6 @@
-import type { HighWaterMark, Mark } from '../../storage/high-water.ts';
+import type { HighWaterMark, HighWaterPosition } from '../../storage/high-water.ts';
 
-type Slots = readonly [Mark | undefined, Mark | undefined];
+type Slots = readonly [HighWaterPosition | undefined, HighWaterPosition | undefined];
 
 /** The operating system writes pages back by itself, so all but this many recent writes are on disk. */
 const writesInMemoryMax = 256;
@@ -12,9 +12,9 @@ export class DiskMark {
   #slots: Slots = [undefined, undefined];
   #onDisk: Slots = [undefined, undefined];
   /** The writes since `#onDisk`, oldest first. */
-  #written: Mark[] = [];
+  #written: HighWaterPosition[] = [];
 
-  read(): Mark | undefined {
+  read(): HighWaterPosition | undefined {
     const [one, other] = this.#slots;
     if (one === undefined || other === undefined) return one ?? other;
     return one.sequence > other.sequence ? one : other;
@@ -33,7 +33,7 @@ export class DiskMark {
   /** Each slot is torn, or reverts to any value that it had since it was last known to be on disk. */
   cutPower(random: () => number): void {
     const all = random() < allWrittenBackChance;
-    const survivor = (slot: 0 | 1): Mark | undefined => {
+    const survivor = (slot: 0 | 1): HighWaterPosition | undefined => {
       if (all) return this.#slots[slot];
       if (random() < tornChance) return undefined;
       const writtenBack = this.#written.slice(0, Math.floor(random() * (this.#written.length + 1)));
@@ -51,7 +51,7 @@ export class DiskMark {
     this.#written = [];
   }
 
-  #write(mark: Mark): void {
+  #write(mark: HighWaterPosition): void {
     this.#slots = withWritten(this.#slots, [mark]);
     this.#written.push(mark);
     if (this.#written.length < 2 * writesInMemoryMax) return;
@@ -60,7 +60,7 @@ export class DiskMark {
   }
 }
 
-function withWritten(slots: Slots, marks: readonly Mark[]): Slots {
+function withWritten(slots: Slots, marks: readonly HighWaterPosition[]): Slots {
   let [even, odd] = slots;
   for (const mark of marks) {
     if (mark.sequence % 2 === 0) even = mark;

@@ -1,7 +1,7 @@
 /** The expiry index, which has one entry for each key with a TTL, ordered by expiry time. */
 import { readU32, readU64, type Scratch, writeU32, writeU64 } from '../../base/bytes.ts';
 import type { ExpiringKey } from '../../core/kv/types.ts';
-import { expiryPrefix, timedKeyBytes, writeTimedKey, type Place } from './keys.ts';
+import { expiryPrefix, timedKeyBytes, writeTimedKey, type PartitionArea } from './keys.ts';
 import { nothingCounted, type RecordFamily } from './record-family.ts';
 import { checksumBytes, decodeTimedKey, seal, unseal, version, type EncodedRecord } from './sealing.ts';
 
@@ -16,7 +16,7 @@ export const expiryFamily: RecordFamily = {
   },
 };
 
-export function encodeExpiryEntry(scratch: Scratch, place: Place, expiring: ExpiringKey): EncodedRecord {
+export function encodeExpiryEntry(scratch: Scratch, place: PartitionArea, expiring: ExpiringKey): EncodedRecord {
   const bytes = scratch.take(timedKeyBytes(expiryPrefix, expiring.key) + contentBytes + checksumBytes);
   const keyEnd = writeTimedKey(bytes, place, expiryPrefix, expiring.expiresAt, expiring.key);
   bytes[keyEnd] = version;

@@ -70,7 +70,7 @@ export function indexKey(partition: PartitionId, kind: RecordKind, index: number
   return key;
 }
 
-export interface Place {
+export interface PartitionArea {
   readonly partition: PartitionId;
   readonly area: Area;
 }
@@ -121,14 +121,19 @@ export function namedKeyBytes(prefix: Buffer, name: Uint8Array): number {
 }
 
 /** Writes the key of a record that is found by name, and returns its length. */
-export function writeNamedKey(bytes: Buffer, { partition, area }: Place, prefix: Buffer, name: Uint8Array): number {
+export function writeNamedKey(
+  bytes: Buffer,
+  { partition, area }: PartitionArea,
+  prefix: Buffer,
+  name: Uint8Array,
+): number {
   writeKeyPrefix(bytes, partition, areaKind(area));
   writeBytes(bytes, prefix, keyPrefixBytes);
   writeBytes(bytes, name, keyPrefixBytes + prefix.length);
   return namedKeyBytes(prefix, name);
 }
 
-export function namedKey(place: Place, prefix: Buffer, name: Uint8Array): Buffer {
+export function namedKey(place: PartitionArea, prefix: Buffer, name: Uint8Array): Buffer {
   const bytes = Buffer.allocUnsafe(namedKeyBytes(prefix, name));
   writeNamedKey(bytes, place, prefix, name);
   return bytes;
@@ -139,7 +144,13 @@ export function timedKeyBytes(prefix: Buffer, name: Uint8Array): number {
 }
 
 /** Writes the key of a record that sorts by time and then by name, and returns its length. */
-export function writeTimedKey(bytes: Buffer, place: Place, prefix: Buffer, at: number, name: Uint8Array): number {
+export function writeTimedKey(
+  bytes: Buffer,
+  place: PartitionArea,
+  prefix: Buffer,
+  at: number,
+  name: Uint8Array,
+): number {
   writeKeyPrefix(bytes, place.partition, areaKind(place.area));
   writeBytes(bytes, prefix, keyPrefixBytes);
   writeU64(bytes, at, keyPrefixBytes + prefix.length);
@@ -147,7 +158,7 @@ export function writeTimedKey(bytes: Buffer, place: Place, prefix: Buffer, at: n
   return timedKeyBytes(prefix, name);
 }
 
-export function timedKey(place: Place, prefix: Buffer, at: number, name: Uint8Array): Buffer {
+export function timedKey(place: PartitionArea, prefix: Buffer, at: number, name: Uint8Array): Buffer {
   const bytes = Buffer.allocUnsafe(timedKeyBytes(prefix, name));
   writeTimedKey(bytes, place, prefix, at, name);
   return bytes;

@@ -76,7 +76,7 @@ export async function openLevelDatabase(options: LevelDatabaseOptions): Promise<
   prepareDirectory(directory);
   giveToOwner(directory);
   const links = new TableLinks(directory, options);
-  let level: Opened['level'] | undefined;
+  let level: OpenedLevel['level'] | undefined;
   try {
     const recovered = await links.recover();
     level = await openLevel(options, descriptors.openMax);
@@ -92,7 +92,7 @@ export async function openLevelDatabase(options: LevelDatabaseOptions): Promise<
   }
 }
 
-async function openLevel(options: LevelDatabaseOptions, maxOpenFiles: number): Promise<Opened['level']> {
+async function openLevel(options: LevelDatabaseOptions, maxOpenFiles: number): Promise<OpenedLevel['level']> {
   const { directory, config } = options;
   if (!options.mayCreate && !fs.existsSync(path.join(directory, 'CURRENT'))) {
     throw new StorageCorruption(`${directory} held a database and holds none now`);
@@ -116,7 +116,7 @@ async function openLevel(options: LevelDatabaseOptions, maxOpenFiles: number): P
   return level;
 }
 
-function databaseOf(opened: Opened, files: LevelFiles, config: StorageConfig): LevelDatabase {
+function databaseOf(opened: OpenedLevel, files: LevelFiles, config: StorageConfig): LevelDatabase {
   const { level, tables, links } = opened;
   const compactions = new RangeCompactions();
   const openSnapshots = new Set<Snapshot>();
@@ -155,7 +155,7 @@ function databaseOf(opened: Opened, files: LevelFiles, config: StorageConfig): L
 }
 
 /** LevelDB flushes before it compacts a range, and no table reaches this one. It also deletes obsolete tables. */
-function flush(level: Opened['level']): Promise<void> {
+function flush(level: OpenedLevel['level']): Promise<void> {
   const afterAllTables = Buffer.concat([afterAllKeys, Buffer.of(0xff)]);
   return level.compactRange(afterAllTables, afterAllTables);
 }
@@ -165,7 +165,7 @@ function flush(level: Opened['level']): Promise<void> {
  * `afterAllKeys` extends the next flushed table to a key that no other table reaches. Compacting that single key
  * selects this table and those that overlap it, but no later ones. The compaction drops the tombstone.
  */
-async function compactLevel0(level: Opened['level']): Promise<void> {
+async function compactLevel0(level: OpenedLevel['level']): Promise<void> {
   await level.del(afterAllKeys);
   await level.compactRange(afterAllKeys, afterAllKeys);
 }
@@ -177,14 +177,14 @@ async function compactLevel0(level: Opened['level']): Promise<void> {
  *
  * Safety: those two delete nothing. They are longer than any record's key, which is at most 64 KiB and a prefix.
  */
-async function rewriteRange(level: Opened['level'], from: Buffer, to: Buffer): Promise<void> {
+async function rewriteRange(level: OpenedLevel['level'], from: Buffer, to: Buffer): Promise<void> {
   const [first, last] = [from, to].map((key) => Buffer.concat([key, Buffer.alloc(0x10100)])) as [Buffer, Buffer];
   await flush(level);
   await level.batch([first, last].map((key) => ({ type: 'del', key })));
   await level.compactRange(from, last);
 }
 
-interface Opened {
+interface OpenedLevel {
   readonly level: ClassicLevel<Buffer, Buffer>;
   readonly tables: LiveTables;
   readonly links: TableLinks;
@@ -192,7 +192,7 @@ interface Opened {
 
 const noOptions = {};
 
-function readerOf(opened: Opened, snapshot?: Snapshot): DatabaseReader {
+function readerOf(opened: OpenedLevel, snapshot?: Snapshot): DatabaseReader {
   const { level, tables } = opened;
   const options = snapshot ? { snapshot } : noOptions;
   const chunks = (range: ScanRange) => verified(scanChunks(level, range, snapshot), range, tables);
@@ -246,7 +246,7 @@ async function* verified(
   yield* held;
 }
 
-function lookUp({ level, tables }: Opened, key: Buffer, options: { snapshot?: Snapshot }): Buffer | undefined {
+function lookUp({ level, tables }: OpenedLevel, key: Buffer, options: { snapshot?: Snapshot }): Buffer | undefined {
   try {
     return level.getSync(key, options);
   } catch (error) {
@@ -261,7 +261,7 @@ function mayBeCorruption(error: unknown): boolean {
   return error instanceof Error && error.message.startsWith('IO error:');
 }
 
-function openSnapshot(opened: Opened, open: Set<Snapshot>): DatabaseSnapshot {
+function openSnapshot(opened: OpenedLevel, open: Set<Snapshot>): DatabaseSnapshot {
   const snapshot = opened.level.snapshot();
   open.add(snapshot);
   return {

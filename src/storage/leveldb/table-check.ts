@@ -24,7 +24,7 @@ import {
 } from './table-format.ts';
 
 /** Yields each extent to read and receives its bytes, which it does not retain. Returns the problem, if any. */
-type Check = Generator<Extent, string | undefined, Buffer>;
+type TableCheckSteps = Generator<Extent, string | undefined, Buffer>;
 
 /**
  * Tables read concurrently, so that disk reads overlap with checksumming and with loading the program. Node reads files
@@ -164,7 +164,7 @@ export class ReadBuffer {
 }
 
 /** Verifies every block of a table of this size. The caller does the reading. */
-export function* checkTable(bytes: number): Check {
+export function* checkTable(bytes: number): TableCheckSteps {
   if (bytes < footerBytes) return 'its footer is invalid';
   const footer = yield { from: bytes - footerBytes, to: bytes };
   try {

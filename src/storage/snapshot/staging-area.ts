@@ -24,7 +24,12 @@ import type { StoredGroup } from '../recovery.ts';
 import { putRecord } from '../format/sealing.ts';
 import { digestPrefix } from './prefix-digest.ts';
 import { decodeChunk, type ChunkRecord } from './snapshot-chunk.ts';
-import { decodeUnswept, encodeStagedSnapshot, encodeUnswept, type StagedSnapshot } from '../format/state-records.ts';
+import {
+  decodeUnswept,
+  encodeStagedSnapshot,
+  encodeUnswept,
+  type StagedSnapshotRecord,
+} from '../format/state-records.ts';
 import { sealUnder } from '../format/value-record.ts';
 
 /** Keys deleted per batch. Kept small so that other state writes are barely delayed. */
@@ -57,7 +62,7 @@ type Phase =
   /** `last` is the highest staged key, and `counts` and `records` cover all records up to it. */
   | { readonly type: 'staging'; last: Buffer | undefined; counts: AreaCounts; records: number }
   | { readonly type: 'completing' }
-  | { readonly type: 'complete'; readonly snapshot: StagedSnapshot };
+  | { readonly type: 'complete'; readonly snapshot: StagedSnapshotRecord };
 
 /**
  * A group's inactive area. A snapshot is staged here while the live area keeps serving. The install swaps the two
@@ -257,13 +262,13 @@ export class StagingArea {
     return this.#queue.push({ bytes: sweptKeyBytes, urgent: false, encode: (batch) => (batch.delete(key), 0) });
   }
 
-  #makeLive(snapshot: StagedSnapshot): void {
+  #makeLive(snapshot: StagedSnapshotRecord): void {
     const live = this.#switchArea(snapshot);
     this.#inBackground(() => live);
   }
 
   /** Queues the area switch, which must not overtake the install's log write, and then sweeps the old area. */
-  async #switchArea(snapshot: StagedSnapshot): Promise<void> {
+  async #switchArea(snapshot: StagedSnapshotRecord): Promise<void> {
     this.#phase = { type: 'idle' };
     this.#empty = false;
     await this.#queue.push({

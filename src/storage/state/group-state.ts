@@ -35,7 +35,7 @@ import type { DatabaseBatch, StateDatabase } from '../database.ts';
 import { groupKey, RecordKind, type Area } from '../format/keys.ts';
 import { recordOverheadBytes } from '../format/records.ts';
 import { putRecord } from '../format/sealing.ts';
-import { encodeConfigurationRecord, type StagedSnapshot, type StateHeader } from '../format/state-records.ts';
+import { encodeConfigurationRecord, type StagedSnapshotRecord, type StateHeader } from '../format/state-records.ts';
 import type { StoredGroup } from '../recovery.ts';
 import { encodeRowWrite, GroupTables } from '../system-tables/group-tables.ts';
 import { idempotencyTable, sessionHorizonName, sessionHorizonTable } from '../system-tables/idempotency.ts';
@@ -353,7 +353,7 @@ export class GroupState implements StateReader {
    * Replaces the state in memory with a snapshot. Earlier changes are no longer visible, but may still be written to
    * the area they were staged for, which stays live on disk until `encodeInstalled`.
    */
-  install({ machineState, area, configuration }: StagedSnapshot): void {
+  install({ machineState, area, configuration }: StagedSnapshotRecord): void {
     this.#values.install(area);
     this.#restoreRecord = undefined;
     this.#rangeRecord = undefined;
@@ -368,7 +368,7 @@ export class GroupState implements StateReader {
 
   /** Makes the installed snapshot the live state on disk. Returns the bytes added. */
   encodeInstalled(
-    { machineState, area, configuration }: StagedSnapshot,
+    { machineState, area, configuration }: StagedSnapshotRecord,
     batch: DatabaseBatch,
     scratch: Scratch,
   ): number {
@@ -383,7 +383,7 @@ export class GroupState implements StateReader {
     return 0;
   }
 
-  installDurable({ machineState }: StagedSnapshot): void {
+  installDurable({ machineState }: StagedSnapshotRecord): void {
     // The same batch may have held later changes.
     this.#durableAppliedIndex = Math.max(this.#durableAppliedIndex, machineState.appliedIndex) as LogIndex;
   }

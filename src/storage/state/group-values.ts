@@ -6,7 +6,7 @@ import type { TimeRange, ValuePage, ValueRange } from '../../core/ports/storage.
 import { StorageCorruption } from '../corruption.ts';
 import type { DatabaseBatch, StateDatabase } from '../database.ts';
 import { decodeExpiryEntry, encodeExpiryEntry } from '../format/expiry-record.ts';
-import { expiryPrefix, timedKey, userKeyOf, valueKey, type Area, type Place } from '../format/keys.ts';
+import { expiryPrefix, timedKey, userKeyOf, valueKey, type Area, type PartitionArea } from '../format/keys.ts';
 import { putRecord } from '../format/sealing.ts';
 import { decodeValue, encodeValue, valueRecordBytes } from '../format/value-record.ts';
 import type { CountsBudget } from './counts-budget.ts';
@@ -70,7 +70,7 @@ export class GroupValues {
   #overwritingOrdinal = 0;
 
   /** `isEmpty`: the group has never had a value, so every key that it gets passes through `stage`. */
-  constructor(database: StateDatabase, { partition, area }: Place, caches: ValueCaches, isEmpty: boolean) {
+  constructor(database: StateDatabase, { partition, area }: PartitionArea, caches: ValueCaches, isEmpty: boolean) {
     this.#database = database;
     this.#partition = partition;
     this.#headers = caches.headers;

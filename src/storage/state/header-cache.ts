@@ -47,14 +47,14 @@ const splitsPerInsert = 4;
 const refillsAt = 0.9;
 
 export function headerOf({ value, revision, generation, expiresAt }: ValueRecord): RecordHeader {
-  return new Header(value.length, revision, generation, expiresAt);
+  return new HeaderCacheEntry(value.length, revision, generation, expiresAt);
 }
 
 /**
  * Not a literal, because any of these fields can become a double. V8 would then go on creating objects with the outdated
  * layout, and convert each one when it is first read.
  */
-class Header implements RecordHeader {
+class HeaderCacheEntry implements RecordHeader {
   declare readonly valueBytes: number;
   declare readonly revision: number;
   declare readonly generation: number;
@@ -164,7 +164,7 @@ export class HeaderCache {
     const revision = this.#word(at + Word.revision) + (high >>> 16) * 2 ** 32;
     if (revision === 0) return 'absent';
     const generation = this.#generations[size >>> 24] as number;
-    return new Header(
+    return new HeaderCacheEntry(
       size % sizeEnd,
       generation < 0 ? revisionOf(-generation, revision) : revision,
       Math.abs(generation),

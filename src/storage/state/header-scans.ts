@@ -9,15 +9,15 @@ import type { RecordHeader, ValueRecord } from '../../core/kv/types.ts';
 import type { ValuePage, ValueRange } from '../../core/ports/storage.ts';
 import { StorageCorruption } from '../corruption.ts';
 import type { DatabaseSnapshot, StateDatabase } from '../database.ts';
-import { valueKey, type Place } from '../format/keys.ts';
+import { valueKey, type PartitionArea } from '../format/keys.ts';
 import { decodeValue } from '../format/value-record.ts';
 import type { CountedSpans } from './counted-spans.ts';
 import { headerOf, type HeaderCache } from './header-cache.ts';
 import { overlayKey, type NameBounds, type Overlay } from './overlay.ts';
-import { readRange, type Page } from './range-read.ts';
+import { readRange, type RangePageBuilder } from './range-read.ts';
 import { namesOf, stagedWithin } from './named-ranges.ts';
 
-export interface ScannedState extends Place {
+export interface ScannedState extends PartitionArea {
   readonly database: StateDatabase;
   readonly headers: HeaderCache;
   readonly cacheGroup: number;
@@ -51,7 +51,7 @@ export class HeaderScans {
   }
 
   /** Like `readRange`, for a range that needs neither values, content types nor folders. */
-  async read(range: ValueRange, page: Page): Promise<ValuePage> {
+  async read(range: ValueRange, page: RangePageBuilder): Promise<ValuePage> {
     const { database, partition, area, overlay } = this.#state;
     const names = namesOf(range);
     const source = { database, partition, area, staged: stagedWithin(overlay(), names) };

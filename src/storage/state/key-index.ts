@@ -38,9 +38,9 @@ export interface ScannedNames extends NameBounds {
 }
 
 /** Whether each key exists now that a scan may show out of date. */
-type Changes = Map<string, boolean>;
+type ExistenceChanges = Map<string, boolean>;
 
-interface Span {
+interface IndexedSpan {
   readonly from: string;
   readonly to: string;
   /** Ascending. */
@@ -67,9 +67,9 @@ const none: FirstKey = { type: 'none' };
 export class KeyIndex {
   readonly #budget: KeyIndexBudget;
   /** Disjoint and ascending. */
-  readonly #spans: Span[] = [];
+  readonly #spans: IndexedSpan[] = [];
   /** One for each scan in flight whose keys may enter the index. */
-  readonly #scans: Changes[] = [];
+  readonly #scans: ExistenceChanges[] = [];
   #isLoading = false;
   /** Oldest first. */
   readonly #missedRegions: string[] = [];
@@ -85,7 +85,7 @@ export class KeyIndex {
     const spans = this.#spans;
     if (reverse) {
       let end = to;
-      for (let at = lowest(0, spans.length, (one) => (spans[one] as Span).from >= to) - 1; end > from; at -= 1) {
+      for (let at = lowest(0, spans.length, (one) => (spans[one] as IndexedSpan).from >= to) - 1; end > from; at -= 1) {
         const span = spans[at];
         if (span === undefined || span.to < end) return unknown(span?.to ?? '', end, reverse);
         const name = span.names[positionOf(span.names, end) - 1];
@@ -106,7 +106,7 @@ export class KeyIndex {
 
   /** At most `limit` keys of the range from `name` on, which `first` has just returned. They end with its span. */
   runFrom(name: string, { from, to, reverse }: NameRange, limit: number): string[] {
-    const { names } = this.#spans[this.#firstEndingAfter(name)] as Span;
+    const { names } = this.#spans[this.#firstEndingAfter(name)] as IndexedSpan;
     const at = positionOf(names, name);
     if (reverse) return names.slice(Math.max(positionOf(names, from), at + 1 - limit), at + 1).reverse();
     return names.slice(at, Math.min(positionOf(names, to), at + limit));
@@ -136,7 +136,7 @@ export class KeyIndex {
   }
 
   /** Covers the start of a gap. `staged` says whether each key that is not durable yet exists. */
-  async load(gap: NameRange, staged: Changes, stored: StoredNames): Promise<void> {
+  async load(gap: NameRange, staged: ExistenceChanges, stored: StoredNames): Promise<void> {
     this.#misses = 0;
     this.#isLoading = true;
     try {
@@ -155,7 +155,7 @@ export class KeyIndex {
    * Adds the keys that a scan finds, if any. Safety: call it in the turn in which the scan starts, so that it sees every
    * later write. `changes` holds the earlier ones that the scan does not show.
    */
-  async adopt(scan: Promise<ScannedNames | undefined>, changes: Changes = new Map()): Promise<void> {
+  async adopt(scan: Promise<ScannedNames | undefined>, changes: ExistenceChanges = new Map()): Promise<void> {
     this.#scans.push(changes);
     try {
       const scanned = await scan;
@@ -191,7 +191,7 @@ export class KeyIndex {
     }
   }
 
-  #add(span: Span): void {
+  #add(span: IndexedSpan): void {
     const { from, to, names } = span;
     this.#spans.splice(this.#firstEndingAfter(from), 0, span);
     this.#budget.add(span, () => this.#spans.splice(this.#firstEndingAfter(from), 1));
@@ -200,7 +200,7 @@ export class KeyIndex {
   }
 
   #firstEndingAfter(name: string): number {
-    return lowest(0, this.#spans.length, (at) => (this.#spans[at] as Span).to > name);
+    return lowest(0, this.#spans.length, (at) => (this.#spans[at] as IndexedSpan).to > name);
   }
 }
 
@@ -269,7 +269,7 @@ async function readStart(gap: NameRange, stored: StoredNames, heapBytesMax: numb
 }
 
 /** The keys that exist now, in ascending order. */
-function amended({ from, to, names }: ScannedNames, changes: Changes): ScannedNames {
+function amended({ from, to, names }: ScannedNames, changes: ExistenceChanges): ScannedNames {
   const current = names.filter((name) => !changes.has(name));
   for (const [name, exists] of changes) if (exists && name >= from && name < to) current.push(name);
   return { from, to, names: current.sort() };

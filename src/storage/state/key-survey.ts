@@ -8,7 +8,7 @@ import type { NamedHeader } from './counted-spans.ts';
 import type { HeaderScans } from './header-scans.ts';
 import { afterAllNames } from './key-index.ts';
 import { keyOfOverlay, overlayKey, type NameBounds } from './overlay.ts';
-import { Page } from './range-read.ts';
+import { RangePageBuilder } from './range-read.ts';
 
 export interface SurveyRequest extends NameBounds, Pick<ValueRange, 'limit' | 'isBulk' | 'isLate'> {
   /** The keys from here up to `from` are read too, and are left out unless that read reaches `from`. */
@@ -85,7 +85,7 @@ async function read(scans: HeaderScans, { from, to, ...size }: Omit<SurveyReques
     expiredMax: 1,
     ...size,
   };
-  const { values, moreAfter } = await scans.read(range, new Page(range));
+  const { values, moreAfter } = await scans.read(range, new RangePageBuilder(range));
   return { from, to: moreAfter === undefined ? to : `${overlayKey(moreAfter)}\0`, keys: values.map(namedHeaderOf) };
 }
 

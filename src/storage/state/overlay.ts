@@ -1,9 +1,9 @@
 import { asBuffer } from '../../base/bytes.ts';
 
 /** Records that are staged and not yet durable, by `overlayKey`. Reads look here before they look in the database. */
-export type Overlay<Record> = Map<string, Staged<Record>>;
+export type Overlay<Record> = Map<string, OverlayRecord<Record>>;
 
-export interface Staged<Record> {
+export interface OverlayRecord<Record> {
   /** The queue position of the change that wrote it last. */
   readonly ordinal: number;
   /** Undefined if it is deleted. */

@@ -22,7 +22,7 @@ export interface PrefetchOptions {
 /** Returns the database key that a read needs, or undefined if the node's own caches serve it. */
 export type UncachedKey = (partition: PartitionId, read: KeyRead) => Buffer | undefined;
 
-interface Queued {
+interface QueuedPrefetch {
   readonly partition: PartitionId;
   readonly read: KeyRead;
   readonly ended: () => void;
@@ -51,8 +51,8 @@ export class StatePrefetcher implements Prefetcher {
   readonly #options: PrefetchOptions | undefined;
   readonly #uncachedKey: UncachedKey;
   /** Keys that no caller waits for. They go first, because the event loop is about to read them in any case. */
-  readonly #urgent: Queued[] = [];
-  readonly #awaited: Queued[] = [];
+  readonly #urgent: QueuedPrefetch[] = [];
+  readonly #awaited: QueuedPrefetch[] = [];
   readonly #recentHashes = new Uint32Array(recentSlots);
   readonly #recentUntil = new Float64Array(recentSlots);
   #inFlight = 0;

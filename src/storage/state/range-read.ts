@@ -33,7 +33,11 @@ export interface RangeSource {
 }
 
 /** `page` may already hold the values before `range`. */
-export async function readRange(source: RangeSource, range: ValueRange, page = new Page(range)): Promise<ValuePage> {
+export async function readRange(
+  source: RangeSource,
+  range: ValueRange,
+  page = new RangePageBuilder(range),
+): Promise<ValuePage> {
   const { headerOf } = source;
   const staged = stagedWithin(source.staged, range);
   let next = 0;
@@ -91,7 +95,7 @@ function storedWithin(
 async function* skipFolders(
   source: RangeSource,
   range: ValueRange,
-  page: Page,
+  page: RangePageBuilder,
 ): AsyncGenerator<readonly DatabaseRecord[]> {
   let limit = 2;
   for (let rest = range; !isEmptyRange(rest);) {
@@ -142,7 +146,7 @@ const pageFoldersMax = 100;
 /** Bounds the values that one read passes but does not return: those of listed, expired and just overwritten keys. */
 const unusedBytesMax = 4 * 1024 * 1024;
 
-export class Page {
+export class RangePageBuilder {
   /** The folder of the last value, whose other keys are left out. */
   folder: Buffer | undefined;
   /** How many keys were left out for that reason. */

@@ -1,13 +1,13 @@
 import type { StorageConfig } from '../../config/config.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
-import { CommitQueue, type CommitQueueOptions, type Queued } from '../commit-queue.ts';
+import { CommitQueue, type CommitQueueOptions, type QueuedCommit } from '../commit-queue.ts';
 import type { GroupState, StagedChange } from './group-state.ts';
 import type { StagingWrite } from '../snapshot/staging-area.ts';
 import type { StateHeaders } from './state-headers.ts';
 import type { StateBarriers } from './state-barriers.ts';
 
-interface QueuedChange extends Queued {
+interface QueuedChange extends QueuedCommit {
   readonly type: 'applied';
   readonly partition: PartitionId;
   readonly state: GroupState;
@@ -16,9 +16,9 @@ interface QueuedChange extends Queued {
 
 type QueuedStateWrite =
   | QueuedChange
-  | (Queued & { readonly type: 'staging'; readonly write: StagingWrite; readonly waiting: Waiting });
+  | (QueuedCommit & { readonly type: 'staging'; readonly write: StagingWrite; readonly waiting: StateQueueWaiter });
 
-interface Waiting {
+interface StateQueueWaiter {
   readonly resolve: () => void;
   readonly reject: (error: unknown) => void;
 }
@@ -48,7 +48,7 @@ export interface StateQueueOptions extends Pick<
 export class StateQueue {
   readonly #options: StateQueueOptions;
   readonly #queue: CommitQueue<QueuedStateWrite>;
-  readonly #waiting = new Set<Waiting>();
+  readonly #waiting = new Set<StateQueueWaiter>();
   /** The number of urgent writes that are not durable yet. */
   #urgent = 0;
   #cancelFlush: (() => void) | undefined;

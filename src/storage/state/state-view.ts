@@ -2,7 +2,7 @@ import { asBuffer } from '../../base/bytes.ts';
 import type { KeyRange, KeyValue, RangePage, RecordHeader, StateWrite, ValueRecord } from '../../core/kv/types.ts';
 import type { StateView } from '../../core/ports/storage.ts';
 import { StorageCorruption } from '../corruption.ts';
-import { namedKey, valueKey, type Place } from '../format/keys.ts';
+import { namedKey, valueKey, type PartitionArea } from '../format/keys.ts';
 import { decodeValue } from '../format/value-record.ts';
 import type { SnapshotReaderOptions } from '../snapshot/reader-options.ts';
 import { attachmentTable } from '../system-tables/leases.ts';
@@ -12,7 +12,7 @@ import { readRange, type StagedValue } from './range-read.ts';
 
 /** The part of a group's applied state that is not durable yet. Later changes do not affect it. */
 export interface StagedState {
-  readonly place: Place;
+  readonly place: PartitionArea;
   readonly values: readonly StagedValue[];
   readonly rows: ReadonlyMap<SystemTable, Overlay<unknown>>;
   readonly hasLeases: boolean;

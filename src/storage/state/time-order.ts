@@ -4,11 +4,11 @@
  */
 import type { TimePosition, TimeRange } from '../../core/ports/storage.ts';
 import type { Database } from '../database.ts';
-import { successorKey, namedKey, timedKey, type Place } from '../format/keys.ts';
+import { successorKey, namedKey, timedKey, type PartitionArea } from '../format/keys.ts';
 
 export interface TimeOrder<Item> {
   readonly database: Database;
-  readonly place: Place;
+  readonly place: PartitionArea;
   readonly prefix: Buffer;
   readonly decode: (key: Buffer, value: Buffer) => Item;
   readonly positionOf: (item: Item) => TimePosition;

@@ -3,7 +3,7 @@ import { afterFolder, afterKey, isEmptyRange, isInFolder } from '../../core/kv/f
 import type { StateReader, ValueRecord } from '../../core/kv/types.ts';
 import type { ValuePage, ValueRange } from '../../core/ports/storage.ts';
 import type { StateDatabase } from '../database.ts';
-import { areaPrefixBytes, valueKey, valuesEnd, type Place } from '../format/keys.ts';
+import { areaPrefixBytes, valueKey, valuesEnd, type PartitionArea } from '../format/keys.ts';
 import { decodeValue } from '../format/value-record.ts';
 import type { GroupKeys } from './group-keys.ts';
 import {
@@ -16,10 +16,10 @@ import {
 } from './key-index.ts';
 import { keyOfOverlay, overlayKey, type Overlay } from './overlay.ts';
 import { namesOf, stagedWithin } from './named-ranges.ts';
-import { Page, readRange } from './range-read.ts';
+import { RangePageBuilder, readRange } from './range-read.ts';
 
 /** A group's values as of this turn of the event loop. */
-export interface LiveValues extends Place {
+export interface LiveValues extends PartitionArea {
   readonly database: StateDatabase;
   readonly overlay: Overlay<ValueRecord> | undefined;
   readonly index: KeyIndex;
@@ -50,7 +50,7 @@ const adoptedKeysMin = 32;
  */
 export async function readValues(live: LiveValues, range: ValueRange): Promise<ValuePage> {
   const { index, reader } = live;
-  const page = new Page(range);
+  const page = new RangePageBuilder(range);
   if (range.isBulk === true) return scan(live, range, page);
   const needsValues = !range.keysOnly || range.markLeased === true;
   // A long count would only evict the keys that listings need.
@@ -99,7 +99,7 @@ export async function readValues(live: LiveValues, range: ValueRange): Promise<V
 async function scanAndIndex(
   live: LiveValues,
   rest: ValueRange,
-  page: Page,
+  page: RangePageBuilder,
   gap: NameRange | undefined,
 ): Promise<ValuePage> {
   const { index, overlay } = live;
@@ -137,7 +137,7 @@ function cacheIfLong(live: LiveValues, rest: ValueRange, page: ValuePage, taken:
   return { from, to, names: [...values, ...page.expired].map(({ key }) => overlayKey(key)) };
 }
 
-async function scan(live: LiveValues, range: ValueRange, page: Page): Promise<ValuePage> {
+async function scan(live: LiveValues, range: ValueRange, page: RangePageBuilder): Promise<ValuePage> {
   const { database, partition, area, overlay, keys } = live;
   // Only a listing with metadata shows content types, and only whole records may reach the value cache.
   const needsRecords = range.markLeased === true || page.onValue !== undefined;

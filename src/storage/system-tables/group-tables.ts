@@ -1,11 +1,11 @@
 import { prefixEnd, successor, type Scratch } from '../../base/bytes.ts';
 import type { RowPage, RowRange, TimePosition, TimeRange } from '../../core/ports/storage.ts';
 import type { DatabaseBatch, StateDatabase } from '../database.ts';
-import { namedKey, namedKeyBytes, timedKey, type Place } from '../format/keys.ts';
+import { namedKey, namedKeyBytes, timedKey, type PartitionArea } from '../format/keys.ts';
 import type { AreaCounts } from '../format/record-family.ts';
 import { putRecord } from '../format/sealing.ts';
 import { afterAllNames } from '../state/key-index.ts';
-import { keyOfOverlay, overlayKey, type Overlay, type Staged } from '../state/overlay.ts';
+import { keyOfOverlay, overlayKey, type Overlay, type OverlayRecord } from '../state/overlay.ts';
 import { readTimeOrder, type TimeOrder } from '../state/time-order.ts';
 import { RecentRows } from './recent-rows.ts';
 import {
@@ -28,14 +28,14 @@ const noName = Buffer.alloc(0);
 /** One group's rows in all system tables: the durable ones, overlaid with the staged ones. */
 export class GroupTables {
   readonly #database: StateDatabase;
-  #place: Place;
+  #place: PartitionArea;
   /** As of the last change to any row. */
   #counts: AreaCounts;
   /** Undefined while no row is staged, which is true of most groups. */
   #overlays: Map<SystemTable, Overlay<unknown>> | undefined;
   readonly #recent = new RecentRows();
 
-  constructor(database: StateDatabase, place: Place, counts: AreaCounts) {
+  constructor(database: StateDatabase, place: PartitionArea, counts: AreaCounts) {
     this.#database = database;
     this.#place = place;
     this.#counts = counts;
@@ -128,7 +128,7 @@ export class GroupTables {
   stage(ordinal: number, { table, name, put }: RowWrite, counts: AreaCounts): void {
     const overlays = (this.#overlays ??= new Map<SystemTable, Overlay<unknown>>());
     let overlay = overlays.get(table);
-    if (overlay === undefined) overlays.set(table, (overlay = new Map<string, Staged<unknown>>()));
+    if (overlay === undefined) overlays.set(table, (overlay = new Map<string, OverlayRecord<unknown>>()));
     overlay.set(overlayKey(name), { ordinal, record: put?.row });
     this.#recent.written(table, name, put?.fields);
     this.#counts = counts;
@@ -145,7 +145,7 @@ export class GroupTables {
   }
 
   /** Switches to the rows of a snapshot. */
-  install(place: Place, counts: AreaCounts): void {
+  install(place: PartitionArea, counts: AreaCounts): void {
     this.#overlays = undefined;
     this.#recent.clear();
     this.#place = place;
@@ -159,7 +159,7 @@ export class GroupTables {
 }
 
 /** Adds a row and its index entry to the batch, or deletes them. Returns the bytes added. */
-export function encodeRowWrite(write: RowWrite, place: Place, batch: DatabaseBatch, scratch: Scratch): number {
+export function encodeRowWrite(write: RowWrite, place: PartitionArea, batch: DatabaseBatch, scratch: Scratch): number {
   const { table, name, put, previousTime } = write;
   const { timeIndex } = table;
   let bytes = 0;

@@ -14,7 +14,7 @@ import {
   timedKeyBytes,
   writeNamedKey,
   writeTimedKey,
-  type Place,
+  type PartitionArea,
 } from '../format/keys.ts';
 import { nothingCounted, type AreaCounts, type RecordFamily } from '../format/record-family.ts';
 import {
@@ -104,7 +104,7 @@ export function familiesOf(table: SystemTable): readonly RecordFamily[] {
 
 export function encodeRow(
   scratch: Scratch,
-  place: Place,
+  place: PartitionArea,
   { prefix }: SystemTable,
   name: Uint8Array,
   fields: Uint8Array,
@@ -130,7 +130,7 @@ export function decodeRow<Row>(table: SystemTable<Row>, key: Buffer, value: Buff
 
 export function encodeIndexEntry(
   scratch: Scratch,
-  place: Place,
+  place: PartitionArea,
   table: SystemTable,
   { at, name }: TimePosition,
 ): EncodedRecord {

@@ -25,7 +25,7 @@ export interface FrameHeader {
   readonly oldestSegment: number;
 }
 
-export interface Frame extends FrameHeader {
+export interface WalFrame extends FrameHeader {
   /** The records are in [from, to). The next frame starts at `end`. */
   readonly from: number;
   readonly to: number;
@@ -62,7 +62,7 @@ function readHeader(bytes: Buffer, at: number, salt: number): FrameHeader | unde
 }
 
 /** The frame at `at`, if it is complete and valid. */
-function readFrame(bytes: Buffer, at: number, salt: number): Frame | undefined {
+function readFrame(bytes: Buffer, at: number, salt: number): WalFrame | undefined {
   const header = readHeader(bytes, at, salt);
   if (header === undefined) return undefined;
   const from = at + frameHeaderBytes;
@@ -87,7 +87,7 @@ export function findLaterFrame(
  * The complete frames from the start of a segment. Numbers must increase: with one salt in 2^32, a block of zeros or a
  * recycled file's old content passes the checksum, but such a frame has a lower number.
  */
-export function* framesOf(bytes: Buffer, salt: number): Generator<Frame> {
+export function* framesOf(bytes: Buffer, salt: number): Generator<WalFrame> {
   let [end, number] = [0, 0];
   for (let frame = readFrame(bytes, end, salt); frame !== undefined && frame.number > number;) {
     yield frame;

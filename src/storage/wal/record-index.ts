@@ -9,13 +9,13 @@ import { indexKey, indexKeyBytes, keyPrefixBytes, writeKeyPrefix, type RecordKin
 import { recordHeaderBytes } from './frames.ts';
 import { IndexRun, type ValueLocation } from './index-run.ts';
 
-export interface KeyRange {
+export interface WalKeyRange {
   readonly from: Buffer;
   readonly to: Buffer;
 }
 
 /** A byte range of a segment that holds complete records. */
-export interface Records {
+export interface SegmentExtent {
   readonly segment: number;
   readonly from: number;
   readonly to: number;
@@ -42,7 +42,7 @@ export class RecordIndex {
   }
 
   /** Indexes the records, which replace earlier ones with the same keys. */
-  apply(bytes: Buffer, { segment, from, to }: Records): void {
+  apply(bytes: Buffer, { segment, from, to }: SegmentExtent): void {
     this.#sorted = undefined;
     let written = 0;
     for (let at = from; at < to;) {
@@ -65,7 +65,7 @@ export class RecordIndex {
   }
 
   /** The total size of the values with from <= key <= to. */
-  bytes(range: KeyRange): number {
+  bytes(range: WalKeyRange): number {
     let sum = 0;
     for (const { key, run } of this.#groups(range, false)) {
       if (run === undefined) sum += this.#single.get(key.toString('latin1'))?.bytes ?? 0;
@@ -78,7 +78,7 @@ export class RecordIndex {
   }
 
   /** The keys with from <= key <= to, in ascending or descending order. */
-  *keys(range: KeyRange, backwards: boolean): Generator<Buffer> {
+  *keys(range: WalKeyRange, backwards: boolean): Generator<Buffer> {
     for (const { key, run } of this.#groups(range, backwards)) {
       if (run === undefined) yield key;
       else yield* keysOfRun(key, run, range, backwards);
@@ -86,7 +86,7 @@ export class RecordIndex {
   }
 
   /** The groups that may have a key in the range. */
-  *#groups({ from, to }: KeyRange, backwards: boolean): Generator<KeyGroup> {
+  *#groups({ from, to }: WalKeyRange, backwards: boolean): Generator<KeyGroup> {
     const sorted = (this.#sorted ??= this.#sort());
     const prefix = from.subarray(0, keyPrefixBytes);
     const begin = lowest(0, sorted.length, (at) => (sorted[at] as KeyGroup).key.compare(prefix) >= 0);
@@ -142,7 +142,7 @@ function prefixOf(run: number): Buffer {
   return prefix;
 }
 
-function* keysOfRun(prefix: Buffer, run: IndexRun, range: KeyRange, backwards: boolean): Generator<Buffer> {
+function* keysOfRun(prefix: Buffer, run: IndexRun, range: WalKeyRange, backwards: boolean): Generator<Buffer> {
   const [begin, end] = within(prefix, run, range);
   for (let step = 0; step < end - begin; step += 1) {
     const index = backwards ? end - 1 - step : begin + step;
@@ -158,7 +158,7 @@ function keyOf(prefix: Buffer, index: number): Buffer {
 function within(
   prefix: Buffer,
   { first = 0, last = -1 }: IndexRun,
-  { from, to }: KeyRange,
+  { from, to }: WalKeyRange,
 ): [begin: number, end: number] {
   const begin = lowest(first, last + 1, (index) => keyOf(prefix, index).compare(from) >= 0);
   return [begin, lowest(begin, last + 1, (index) => keyOf(prefix, index).compare(to) > 0)];

@@ -12,7 +12,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { readFailure, StorageCorruption } from '../corruption.ts';
-import { findLaterFrame, framesOf, type Frame } from './frames.ts';
+import { findLaterFrame, framesOf, type WalFrame } from './frames.ts';
 import type { RecordIndex } from './record-index.ts';
 import { parseSegmentName, Segment } from './segment.ts';
 
@@ -88,7 +88,7 @@ function storedSegments(directory: string): Segment[] {
 async function lastFrame(
   segments: readonly Segment[],
   reader: SegmentReader,
-): Promise<{ readonly segment: Segment; readonly frame: Frame } | undefined> {
+): Promise<{ readonly segment: Segment; readonly frame: WalFrame } | undefined> {
   for (const segment of segments.toReversed()) {
     const frame = [...framesOf(await reader.read(segment), segment.salt)].at(-1);
     if (frame !== undefined) return { segment, frame };

@@ -23,7 +23,7 @@ import { releaseAlignedMemory, acquireAlignedMemory } from './aligned-memory.ts'
 import { LiveRecords } from './live-records.ts';
 import { frameHeaderBytes, sealFrame, wholeBlocks } from './frames.ts';
 import { BatchMemory, RecordBatch } from './record-batch.ts';
-import { RecordIndex, type Records } from './record-index.ts';
+import { RecordIndex, type SegmentExtent } from './record-index.ts';
 import { replay } from './replay.ts';
 import { Segment, segmentNumberMax } from './segment.ts';
 import { SyncedFile } from './synced-file.ts';
@@ -45,7 +45,7 @@ interface ActiveSegment {
   end: number;
 }
 
-type Prepared = Pick<ActiveSegment, 'segment' | 'file'>;
+type PreparedSegment = Pick<ActiveSegment, 'segment' | 'file'>;
 
 /** Live records of old segments are rewritten in frames of about this size, which bounds the delay for appends. */
 const rewriteFrameBytes = 256 * 1024;
@@ -72,7 +72,7 @@ export class WriteAheadLog implements Database {
   /** Up to date only after `#updateIndex`. */
   readonly #index: RecordIndex;
   /** The frames that are not indexed yet, in order. All are in the active segment. */
-  #unindexed: Records[] = [];
+  #unindexed: SegmentExtent[] = [];
   #unindexedBytes = 0;
   #liveBytes = 0;
   #fileBytes = 0;
@@ -82,7 +82,7 @@ export class WriteAheadLog implements Database {
   #active: ActiveSegment | undefined;
   /** The previous active segment, which is still read from memory. */
   #previous: Segment | undefined;
-  #next: Promise<Prepared> | undefined;
+  #next: Promise<PreparedSegment> | undefined;
   /** The last queued write. Frames are written one at a time. */
   #written: Promise<void> = Promise.resolve();
   /** Writes that are queued or in flight. A failed write is never subtracted, so all later ones chain to it. */
@@ -306,7 +306,7 @@ export class WriteAheadLog implements Database {
   }
 
   /** Creates or recycles the next segment's file. Its name is durable before any frame is written to it. */
-  async #prepare(bytes: number): Promise<Prepared> {
+  async #prepare(bytes: number): Promise<PreparedSegment> {
     const { directory, config } = this.#options;
     this.#newestSegment += 1;
     assert(this.#newestSegment <= segmentNumberMax, 'the segment number fits in 32 bits');

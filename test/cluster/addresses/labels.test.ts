@@ -1,11 +1,11 @@
 /** When the controller records the labels that members announce. */
 import { expect, test } from 'vitest';
-import { editedLabels, labelsAtJoin, type Labels } from '../../../src/cluster/addresses/label-edits.ts';
+import { editedLabels, labelsAtJoin, type DescriptorLabels } from '../../../src/cluster/addresses/label-edits.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { fourNodes, type ControllerWorld } from '../controller/controller-world.ts';
 import { nodeRecord } from '../metadata/samples.ts';
 
-function announce(world: ControllerWorld, name: string, labelEdits: Labels): void {
+function announce(world: ControllerWorld, name: string, labelEdits: DescriptorLabels): void {
   const { nodeId, http, peer } = world.map.node(name as NodeId)!;
   world.map.setAnnounced(nodeId, { http, peer, labelEdits });
   world.controller.wake();
@@ -55,7 +55,7 @@ test('edits add, change and remove labels, whatever their names', () => {
 
 test('a wiped member keeps the labels that it omits, but another machine under a removed name does not', () => {
   const known = nodeRecord('n2', { labels: { host: 'h', zone: 'a' } });
-  const asking = (labels: Labels) => nodeRecord('n2', { labels, peer: 'other:2' });
+  const asking = (labels: DescriptorLabels) => nodeRecord('n2', { labels, peer: 'other:2' });
   expect(labelsAtJoin(asking({ zone: 'b' }), known)).toEqual({ host: 'h', zone: 'b' });
   expect(labelsAtJoin(asking({ zone: '', ssd: '' }), known)).toEqual({ host: 'h', ssd: '' });
   expect(labelsAtJoin(asking({}), { ...known, standing: 'removed' })).toEqual({});

@@ -11,7 +11,7 @@ import {
   targetsOf,
   type Cluster,
   type PlanOptions,
-  type Target,
+  type PlacementTarget,
 } from '../../../src/cluster/controller/moves/placements.ts';
 import type { NodeStanding } from '../../../src/cluster/map/records.ts';
 import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
@@ -56,7 +56,7 @@ function cluster(
   };
 }
 
-function targets(of: Cluster, options: Partial<PlanOptions> = {}): readonly Target[] {
+function targets(of: Cluster, options: Partial<PlanOptions> = {}): readonly PlacementTarget[] {
   return targetsOf(of, planFor(of, { balance: false, ...options }));
 }
 

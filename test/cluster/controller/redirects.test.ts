@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { Detours } from '../../../src/cluster/controller/moves/detours.ts';
 import type { StalledMove } from '../../../src/cluster/controller/moves/move-tracker.ts';
-import { mayRedirect, type Cluster, type Target } from '../../../src/cluster/controller/moves/placements.ts';
+import { mayRedirect, type Cluster, type PlacementTarget } from '../../../src/cluster/controller/moves/placements.ts';
 import { LiveMap } from '../../../src/cluster/map/live-map.ts';
 import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
 import { bootstrap } from '../bootstrap/initial-members.ts';
@@ -24,7 +24,7 @@ test.each([
     isLow: () => false,
   };
   const redirect = { partition: 1, target: Array.from(target), reason };
-  expect(mayRedirect(cluster as unknown as Cluster, redirect as unknown as Target)).toBe(isAllowed);
+  expect(mayRedirect(cluster as unknown as Cluster, redirect as unknown as PlacementTarget)).toBe(isAllowed);
 });
 
 test('a purge whose destination has failed goes on without it, and does not keep the purged node', () => {

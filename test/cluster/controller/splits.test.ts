@@ -1,7 +1,7 @@
 /** The controller beside splits whose parents stall, do not respond, or decide against it. */
 import { expect, test, vi } from 'vitest';
 import { PartitioningGoal } from '../../../src/cluster/controller/splits/partitioning-goal.ts';
-import type { Target } from '../../../src/cluster/controller/moves/placements.ts';
+import type { PlacementTarget } from '../../../src/cluster/controller/moves/placements.ts';
 import { DiskBudget } from '../../../src/cluster/controller/space/disk-budget.ts';
 import { DiskSurvey } from '../../../src/cluster/controller/space/disk-survey.ts';
 import { emptyNodeSpace } from '../../../src/cluster/snapshot/node-space.ts';
@@ -169,7 +169,7 @@ test('splits and moves do not count on the same space', async () => {
     spaceOf: () => Promise.resolve(emptyNodeSpace(defaults.storage, availableBytes)),
     reports: () => Promise.resolve(new Map([['n1', sizes.map((size) => ({ ...size, nodeId: 'n1' }))]]) as never),
   });
-  const shortNodes = async (availableBytes: number, target: Target) => {
+  const shortNodes = async (availableBytes: number, target: PlacementTarget) => {
     const cluster = { map: world.map, moves: world.state.moves, isLow: () => false };
     return new DiskBudget(cluster, await DiskSurvey.take(portsWith(availableBytes))).shortNodes(target);
   };

@@ -1,14 +1,14 @@
 /** When a leader takes a follower to lag. Each sample stands for a quarter of a second. */
 import { expect, test } from 'vitest';
 import type { LogIndex } from '../../../src/core/raft/types.ts';
-import { FollowerPace, type Pace } from '../../../src/cluster/host/follower-pace.ts';
+import { FollowerPace, type FollowerSyncState } from '../../../src/cluster/host/follower-pace.ts';
 
 const at = (matchIndex: number) => ({ matchIndex: matchIndex as LogIndex, state: 'replicate' }) as const;
 
 /** The leader commits 10,000 entries per sample. Returns the successive verdicts, without repetitions. */
-function verdicts(samplesBehind: (sample: number) => number): Pace[] {
+function verdicts(samplesBehind: (sample: number) => number): FollowerSyncState[] {
   const pace = new FollowerPace();
-  const seen: Pace[] = [];
+  const seen: FollowerSyncState[] = [];
   let matchIndex = 1;
   for (let sample = 0; sample < 400; sample += 1) {
     const commitIndex = 10_000 * (100 + sample);

@@ -1,6 +1,12 @@
 /** Clusters to plan for, and the placements that plans lead to. */
 import { planMoves } from '../../../src/cluster/planner/planner.ts';
-import type { Plan, Planned, PlanNode, PlanPartition, PlanRequest } from '../../../src/cluster/planner/types.ts';
+import type {
+  Plan,
+  PlannedReplicaMove,
+  PlanNode,
+  PlanPartition,
+  PlanRequest,
+} from '../../../src/cluster/planner/types.ts';
 import { compareSharing, labelSharing, type LabelSharing } from '../../../src/cluster/placement/ring.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 
@@ -53,7 +59,7 @@ export function settled(members: readonly PlanNode[], count: number, replication
 
 /** The partitions once the plan is carried out. Throws on an impossible move. */
 export function after(asked: PlanRequest, plan: Plan): readonly PlanPartition[] {
-  const byPartition = new Map<PartitionId, Planned[]>(asked.partitions.map(({ id }) => [id, []]));
+  const byPartition = new Map<PartitionId, PlannedReplicaMove[]>(asked.partitions.map(({ id }) => [id, []]));
   for (const move of plan.moves) byPartition.get(move.partition)?.push(move);
   return asked.partitions.map((partition) => {
     const holders = new Set(partition.replicas);

@@ -4,7 +4,7 @@ import { silentLogger } from '../../../src/base/logger.ts';
 import { sleep } from '../../../src/base/clock.ts';
 import type { GroupView, MemberProgress } from '../../../src/cluster/admin/group-members.ts';
 import type { Unanswered } from '../../../src/cluster/routing/leader-calls.ts';
-import { Leaderships, type Leadership, type LeadershipPorts } from '../../../src/cluster/split/leadership.ts';
+import { SplitLeaderships, type SplitLeadership, type LeadershipPorts } from '../../../src/cluster/split/leadership.ts';
 import { OldRows } from '../../../src/cluster/split/old-rows.ts';
 import { Parent, type ParentPorts } from '../../../src/cluster/split/parent.ts';
 import { awaitVoters } from '../../../src/cluster/split/prune.ts';
@@ -41,7 +41,7 @@ class Leader {
   readonly requests: unknown[] = [];
   /** How the work has ended: `done`, or `deposed` if its leadership ended first. */
   ending: string | undefined;
-  readonly #leaderships = new Leaderships({
+  readonly #leaderships = new SplitLeaderships({
     replicas: {
       replica: () => this.replica,
       execute: (_: PartitionId, request: unknown) => {
@@ -58,7 +58,7 @@ class Leader {
   } as unknown as LeadershipPorts);
 
   start(work: (parent: Parent) => Promise<unknown>): void {
-    const run = (leadership: Leadership) => work(new Parent(leadership, this.#ports())).then(() => 'done');
+    const run = (leadership: SplitLeadership) => work(new Parent(leadership, this.#ports())).then(() => 'done');
     void this.#leaderships.run(1 as PartitionId, run).then((ending = 'deposed') => (this.ending = ending));
   }
 

@@ -9,14 +9,14 @@ import {
   dayMs,
   issueNodeCertificate,
   nodeDays,
-  type Credentials,
+  type PemCredentials,
 } from '../../../src/network/pki/certificates.ts';
 
 const ca = await createCa();
 const hosts = ['127.0.0.1'];
 
 /** Resolves with the client's name as the server sees it, after both sides have verified each other. */
-async function handshake(server: Credentials, client: Credentials): Promise<unknown> {
+async function handshake(server: PemCredentials, client: PemCredentials): Promise<unknown> {
   const listener = createServer({ ...server, ca: ca.cert, requestCert: true }).listen(0, '127.0.0.1');
   await once(listener, 'listening');
   const socket = connect({ ...client, ca: ca.cert, host: '127.0.0.1', port: (listener.address() as AddressInfo).port });

@@ -7,7 +7,7 @@ import { silentLogger, type Logger } from '../../../src/base/logger.ts';
 import { defaults, type TlsConfig } from '../../../src/config/config.ts';
 import { Certificates, type CertificatesOptions } from '../../../src/network/sockets/certificates.ts';
 import { systemClock } from '../../../src/server/node/clock.ts';
-import { issueNodeCertificate, type Credentials, type Validity } from '../../../src/network/pki/certificates.ts';
+import { issueNodeCertificate, type PemCredentials, type Validity } from '../../../src/network/pki/certificates.ts';
 
 export interface Pem {
   readonly cert: string | Buffer;
@@ -25,10 +25,10 @@ export function temporaryDirectory(): string {
 }
 
 export async function issue(
-  ca: Credentials,
+  ca: PemCredentials,
   nodeId: string,
   validity: Validity = {},
-): Promise<Credentials & { readonly ca: string }> {
+): Promise<PemCredentials & { readonly ca: string }> {
   return { ...(await issueNodeCertificate(ca, { nodeId, hosts: ['127.0.0.1'], ...validity })), ca: ca.cert };
 }
 

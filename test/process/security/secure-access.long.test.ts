@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { connect as connectTls, createServer, type SecureContextOptions } from 'node:tls';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, type Store } from '../../../src/client/connect.ts';
-import { createCa, type Credentials } from '../../../src/network/pki/certificates.ts';
+import { createCa, type PemCredentials } from '../../../src/network/pki/certificates.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { startCluster, type SecureTestCluster, type TestNode } from '../../start-cluster.ts';
 import { run, said, type Finished } from '../../cli/program.ts';
@@ -17,7 +17,7 @@ import { RequestsSeen } from '../../client/support/requests-seen.ts';
 
 let cluster: SecureTestCluster;
 let admin: Store;
-let ca: Credentials;
+let ca: PemCredentials;
 let n1: TestNode, n3: TestNode;
 const stores: Store[] = [];
 

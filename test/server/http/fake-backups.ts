@@ -2,7 +2,7 @@ import type { BackupRecord } from '../../../src/api/backup/format.ts';
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
 import type { BackupBackend, CutRequest } from '../../../src/server/service/backup/backup-service.ts';
 import type { TakenCut } from '../../../src/server/service/backup/running-backup.ts';
-import type { Page } from '../../../src/server/service/backup/messages.ts';
+import type { BackupPage } from '../../../src/server/service/backup/messages.ts';
 import type { Refusal } from '../../../src/server/service/refusal.ts';
 
 /** Cuts of one partition, which has one record per page. */
@@ -52,7 +52,7 @@ export class FakeBackups implements BackupBackend {
     this.successes += 1;
   }
 
-  #page(position: number): Page {
+  #page(position: number): BackupPage {
     const next = position + 1 < this.records.length ? Buffer.alloc(position + 1) : null;
     return { type: 'page', records: this.records.slice(position, position + 1), expired: 0, leased: 0, next };
   }

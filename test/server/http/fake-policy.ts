@@ -2,7 +2,7 @@
 import { KnownTokens } from '../../../src/cluster/auth/known-tokens.ts';
 import type { MemberReports } from '../../../src/cluster/auth/members.ts';
 import { changePolicy } from '../../../src/cluster/auth/policy-changes.ts';
-import type { PolicyChangeResponse, ChangeRequest } from '../../../src/cluster/auth/policy-leader.ts';
+import type { PolicyChangeResponse, PolicyChangeRequest } from '../../../src/cluster/auth/policy-leader.ts';
 import { emptyPolicy, type Policy } from '../../../src/cluster/map/policy.ts';
 import { authLimits } from '../../../src/api/limits.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
@@ -35,7 +35,7 @@ export class FakePolicy implements AuthBackend {
     return Promise.resolve(this.policy);
   }
 
-  changePolicy({ change, by }: ChangeRequest): Promise<PolicyChangeResponse> {
+  changePolicy({ change, by }: PolicyChangeRequest): Promise<PolicyChangeResponse> {
     const context = { by, wallMs: this.#wallMs(), bytesMax: authLimits.policyBytesMax };
     const changed = changePolicy(this.policy, change, context);
     if (changed.type === 'refused') return Promise.resolve({ ...changed });

@@ -1,7 +1,7 @@
 /** Helpers for tests of the JSON routes. */
 import { onTestFinished } from 'vitest';
 import type { LimitsConfig } from '../../../src/config/config.ts';
-import type { JsonResult } from '../../../src/server/http/parse/json-operations.ts';
+import type { JsonOperationResult } from '../../../src/server/http/parse/json-operations.ts';
 import { send, type Answer, type Call } from './http-client.ts';
 import { startFront } from './start-front.ts';
 
@@ -9,8 +9,8 @@ export const put = (key: string, value = 'x', more = {}) => ({ op: 'put', key, v
 export const get = (key: string) => ({ op: 'get', key });
 export const del = (key: string) => ({ op: 'delete', key });
 
-export function resultsOf(answer: Answer): JsonResult[] {
-  return (JSON.parse(answer.body.toString()) as { results: JsonResult[] }).results;
+export function resultsOf(answer: Answer): JsonOperationResult[] {
+  return (JSON.parse(answer.body.toString()) as { results: JsonOperationResult[] }).results;
 }
 
 /** Starts a server that is closed when the current test ends. */

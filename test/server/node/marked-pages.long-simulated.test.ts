@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { RequestMemory } from '../../../src/server/service/memory-budget.ts';
 import { formatPageCursor, resumeScan } from '../../../src/server/service/scan/cursor.ts';
-import type { Page } from '../../../src/server/service/scan/page.ts';
+import type { DeliveredPage } from '../../../src/server/service/scan/page.ts';
 import { parseMark } from '../../../src/server/service/scan/mark.ts';
 import type { ScanQuery } from '../../../src/server/service/scan/merge.ts';
 import { prefixQuery } from '../../../src/simulator/workload/client.ts';
@@ -19,7 +19,7 @@ async function pagesOf(client: Client, prefix: string, options: PageOptions): Pr
   const whole = { ...prefixQuery(Buffer.from(prefix)), ...options };
   const pages: string[] = [];
   for (let query: ScanQuery | undefined = whole; query !== undefined;) {
-    const page = (await client.done(startPage(client, prefix, { ...options, ...query }))) as Page;
+    const page = (await client.done(startPage(client, prefix, { ...options, ...query }))) as DeliveredPage;
     const { keys, mark } = marked(page);
     const { from, to } = parseMark(mark)!;
     pages.push(`${keys.join(' ')} [${String(from)}, ${String(to)})`.replaceAll('\0', '+'));

@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { sessionId, sessionKey } from '../../../src/api/session-keys.ts';
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
-import { formatMark, parseMark, type Mark } from '../../../src/server/service/scan/mark.ts';
+import { formatMark, parseMark, type ScanMark } from '../../../src/server/service/scan/mark.ts';
 import { clientContext } from '../../../src/simulator/workload/context.ts';
 import { del, get, put, touch } from '../../core/kv/partition.ts';
 import { lead, n } from './backup-world.ts';
@@ -23,7 +23,7 @@ import { Target } from './restore-world.ts';
 import { Client, start, unresolved } from './transaction-world.ts';
 import { Nodes } from './world.ts';
 
-const forged = (mark: string, change: (mark: Mark) => Partial<Mark>): string =>
+const forged = (mark: string, change: (mark: ScanMark) => Partial<ScanMark>): string =>
   formatMark({ ...parseMark(mark)!, ...change(parseMark(mark)!) });
 
 test.each([
@@ -138,7 +138,7 @@ describe('a mark', () => {
   test('fails if it is of another cluster or generation, omits a partition, or names a future index', async () => {
     const { client } = await start();
     const { mark } = await scan(client, 'k');
-    const changes: ((mark: Mark) => Partial<Mark>)[] = [
+    const changes: ((mark: ScanMark) => Partial<ScanMark>)[] = [
       ({ cluster }) => ({ cluster: cluster + 1 }),
       ({ positions }) => ({ positions: positions.slice(0, -1) }),
       ({ positions }) => ({ positions: positions.with(1, { ...positions[1]!, generation: 2 }) }),

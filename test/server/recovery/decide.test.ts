@@ -6,7 +6,7 @@ import { memberNodes } from '../../../src/cluster/map/partition-map.ts';
 import { decodeCommand } from '../../../src/core/kv/command.ts';
 import { revisionOf } from '../../../src/core/kv/revision.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
-import { decide, type Decision } from '../../../src/server/recovery/decide.ts';
+import { decide, type ClusterRecoveryPlan } from '../../../src/server/recovery/decide.ts';
 import { decodeSurvey, encodeSurvey } from '../../../src/server/recovery/survey-file.ts';
 import type { SurvivorInventory } from '../../../src/server/recovery/survey.ts';
 import {
@@ -25,7 +25,7 @@ function left(...nodeIds: readonly string[]): readonly SurvivorInventory[] {
   return nodeIds.map((nodeId) => survey(nodeId, { replicas: asFounded(nodeId) }));
 }
 
-function decided(surveys: readonly SurvivorInventory[], lost: readonly string[]): Decision {
+function decided(surveys: readonly SurvivorInventory[], lost: readonly string[]): ClusterRecoveryPlan {
   const found = decide(surveys, lost as NodeId[]);
   if (found.type === 'refused') throw new Error(found.problems.join('; '));
   return found;
@@ -136,7 +136,7 @@ describe('the decision', () => {
 
 describe('the recovered metadata', () => {
   /** What the entries say, as they will be applied: each record with the revision that it will have. */
-  function written({ directory, beginnings }: Decision): readonly (readonly [string, number])[] {
+  function written({ directory, beginnings }: ClusterRecoveryPlan): readonly (readonly [string, number])[] {
     const { incarnation: generation, index } = beginnings[0]!;
     expect(directory?.entries.map((entry) => entry.index)).toEqual(directory?.entries.map((_, i) => index + 1 + i));
     return (directory?.entries ?? []).flatMap((entry) => {
@@ -152,7 +152,7 @@ describe('the recovered metadata', () => {
     });
   }
 
-  function mapAfter(decision: Decision): LiveMap {
+  function mapAfter(decision: ClusterRecoveryPlan): LiveMap {
     const map = new LiveMap(founded);
     map.merge(decision.map);
     return map;

@@ -3,7 +3,7 @@ import { encodeBootstrapList } from '../../../src/cluster/map/bootstrap-list.ts'
 import type { SplitPhase } from '../../../src/cluster/map/split-records.ts';
 import { decodeCommand } from '../../../src/core/kv/command.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
-import { decide, type Decision } from '../../../src/server/recovery/decide.ts';
+import { decide, type ClusterRecoveryPlan } from '../../../src/server/recovery/decide.ts';
 import type { SurveyedChild } from '../../../src/server/recovery/split-survey.ts';
 import { mapOfBootstrap, type SurvivorInventory } from '../../../src/server/recovery/survey.ts';
 import { upper } from '../../core/kv/split-partition.ts';
@@ -51,7 +51,7 @@ export function splitSurvey(nodeId: string, { phase, unapplied, rows, child }: S
   });
 }
 
-export function decided(surveys: readonly SurvivorInventory[]): Decision {
+export function decided(surveys: readonly SurvivorInventory[]): ClusterRecoveryPlan {
   const lost = nodes.map(({ nodeId }) => nodeId).filter((nodeId) => !surveys.some((one) => one.nodeId === nodeId));
   const decision = decide(surveys, lost);
   if (decision.type === 'refused') throw new Error(decision.problems.join());

@@ -8,7 +8,7 @@ import { encodeCommand } from '../../../src/core/kv/command.ts';
 import { encodeConfiguration } from '../../../src/core/raft/configuration.ts';
 import { EntryKind, type Entry, type LogIndex, type ReplicaId, type Term } from '../../../src/core/raft/types.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
-import { decide, type Decision } from '../../../src/server/recovery/decide.ts';
+import { decide, type ClusterRecoveryPlan } from '../../../src/server/recovery/decide.ts';
 import { transactionLines } from '../../../src/cli/recover/lines.ts';
 import { decodeSurvey, encodeSurvey } from '../../../src/server/recovery/survey-file.ts';
 import { openSurvivor, type Survivor } from '../../../src/server/recovery/survivor.ts';
@@ -98,7 +98,7 @@ async function givenUp(): Promise<unknown[]> {
   return found;
 }
 
-function decisionOf(survivor: Survivor): Decision {
+function decisionOf(survivor: Survivor): ClusterRecoveryPlan {
   const decided = decide([survivor.survey], lost);
   if (decided.type === 'refused') throw new Error(decided.problems.join('; '));
   return decided;

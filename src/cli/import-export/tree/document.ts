@@ -1,5 +1,5 @@
 /** What the parsers of JSON, YAML and .env produce, and how it becomes keys. Scalars keep their text throughout. */
-import { InputError, quoted, type Place } from '../../../libraries/import-export/input-error.ts';
+import { InputError, quoted, type InputPosition } from '../../../libraries/import-export/input-error.ts';
 import { Tree, treeLimits, type DocumentFormat } from './tree.ts';
 
 export type DocumentValue = DocumentScalar | DocumentList | DocumentMap;
@@ -25,7 +25,7 @@ export interface DocumentMap {
 export interface DocumentMember {
   readonly value: DocumentValue;
   /** Where its name is. */
-  readonly place: Place;
+  readonly place: InputPosition;
 }
 
 /** Throws an `InputError` for a repeated name, of which the usual parsers would silently keep the last. */
@@ -40,7 +40,7 @@ export function addMember({ members }: DocumentMap, name: string, member: Docume
   members.set(name, member);
 }
 
-export function nestedTooDeeply(place: Place | undefined): InputError {
+export function nestedTooDeeply(place: InputPosition | undefined): InputError {
   return new InputError(`It is nested more than ${treeLimits.depthMax} levels deep. Flatten it.`, place);
 }
 
@@ -69,7 +69,7 @@ export function flatten(root: DocumentValue, format: DocumentFormat): Tree {
 }
 
 /** `Buffer.from` would store U+FFFD instead, which could also make two names one key. */
-function checkUnicode(text: string, place: Place): void {
+function checkUnicode(text: string, place: InputPosition): void {
   if (!/\p{Surrogate}/u.test(text)) return;
   throw new InputError('An escape such as \\ud800 gives half of a character. Complete or remove it.', place);
 }

@@ -4,7 +4,7 @@
  * forms that it reads whole.
  */
 import { parseEnv } from 'node:util';
-import { InputError, quoted, type Place } from '../../../libraries/import-export/input-error.ts';
+import { InputError, quoted, type InputPosition } from '../../../libraries/import-export/input-error.ts';
 import { addMember, type DocumentMap } from './document.ts';
 
 const ignoredLine = /[^\S\n]*(?:#[^\n]*)?(?:\n|$)/y;
@@ -23,7 +23,7 @@ export function parseEnvDocument(text: string): DocumentMap {
 }
 
 /** Returns the position after the assignment's last line. */
-function readAssignment(map: DocumentMap, text: string, at: number, place: Place): number {
+function readAssignment(map: DocumentMap, text: string, at: number, place: InputPosition): number {
   assignmentStart.lastIndex = at;
   const [start, name = '', gap = ''] = assignmentStart.exec(text) ?? [];
   if (start === undefined) {

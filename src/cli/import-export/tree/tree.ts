@@ -2,7 +2,7 @@
  * A tree is the input of a deployment: a JSON, YAML or .env document, or a directory. Unlike a dump, it names its keys
  * relative to a prefix, and it is held in memory as a whole.
  */
-import { InputError, quoted, type Place } from '../../../libraries/import-export/input-error.ts';
+import { InputError, quoted, type InputPosition } from '../../../libraries/import-export/input-error.ts';
 
 export type DocumentFormat = 'json' | 'yaml' | 'env';
 export type TreeFormat = DocumentFormat | 'directory';
@@ -11,7 +11,7 @@ export interface Leaf {
   readonly value: Buffer;
   readonly contentType?: string | undefined;
   /** Undefined for a file of a directory. */
-  readonly place?: Place | undefined;
+  readonly place?: InputPosition | undefined;
 }
 
 /** These bound the memory that long names or many links can make a small input take. */

@@ -1,7 +1,7 @@
 /** Parses YAML. The failsafe schema leaves every scalar as text, so `NO` stays `NO` and `1.10` stays `1.10`. */
 import { Composer, isAlias, isMap, isScalar, Lexer, LineCounter, Parser } from 'yaml';
 import type { Alias, CST, Document, ParsedNode, Scalar, YAMLMap } from 'yaml';
-import { InputError, quoted, type Place } from '../../../libraries/import-export/input-error.ts';
+import { InputError, quoted, type InputPosition } from '../../../libraries/import-export/input-error.ts';
 import { addMember, nestedTooDeeply, type DocumentMap, type DocumentScalar, type DocumentValue } from './document.ts';
 import { tooLarge, treeLimits } from './tree.ts';
 
@@ -173,12 +173,12 @@ class YamlConversion {
     return map;
   }
 
-  #placeOf({ range: [start] }: ParsedNode): Place {
+  #placeOf({ range: [start] }: ParsedNode): InputPosition {
     return { line: this.#lineCounter.linePos(start).line };
   }
 }
 
-function mergeSources(value: DocumentValue, place: Place): readonly DocumentMap[] {
+function mergeSources(value: DocumentValue, place: InputPosition): readonly DocumentMap[] {
   const sources = value.type === 'list' ? value.items : [value];
   if (sources.every((source) => source.type === 'map')) return sources;
   throw new InputError('<< needs a map, or a list of maps. If it is a name, put it in quotes.', place);

@@ -4,10 +4,10 @@
  */
 import { hostsOf } from '../../../topology/hosts.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
-import { destinationsOf, isRequired, placementOf, type Cluster, type Target } from './placements.ts';
+import { destinationsOf, isRequired, placementOf, type Cluster, type PlacementTarget } from './placements.ts';
 
 /** The move of one replica that must come before `move`, or undefined if `move` can start as it is. */
-export function firstHop({ map }: Pick<Cluster, 'map'>, move: Target): Target | undefined {
+export function firstHop({ map }: Pick<Cluster, 'map'>, move: PlacementTarget): PlacementTarget | undefined {
   const { partition, target } = move;
   if (isRequired(move) || target.length === 1 || destinationsOf({ map }, move).length < target.length) return undefined;
   const held = placementOf({ map, moves: new Map() }, partition);

@@ -20,7 +20,7 @@ import {
   mayRedirect,
   placementOf,
   type Cluster,
-  type Target,
+  type PlacementTarget,
 } from './placements.ts';
 import type { Plans } from './plans.ts';
 import type { MetadataState } from '../../metadata/state.ts';
@@ -53,13 +53,13 @@ export class MoveStarter {
   }
 
   /** The planned moves, except postponed ones. Those may wait for ever, so they hold up nothing. */
-  pending(cluster: Cluster): readonly Target[] {
+  pending(cluster: Cluster): readonly PlacementTarget[] {
     const { plans, space } = this.#ports;
     return space.fit(cluster, plans.targets(cluster)).filter((target) => !this.#failedDestination(cluster, target));
   }
 
   /** Why a planned move is put off: it does not fit on a disk, or its destination has just failed. */
-  postponement(cluster: Cluster, target: Target): BlockReason | undefined {
+  postponement(cluster: Cluster, target: PlacementTarget): BlockReason | undefined {
     const { plans, space } = this.#ports;
     return space.blockReasonFor(cluster, plans.targets(cluster), target) ?? this.#failedDestination(cluster, target);
   }
@@ -70,7 +70,7 @@ export class MoveStarter {
   }
 
   /** Also redirects moves in flight. Returns a required move that is waiting or advancing, if there is one. */
-  async startRequired(cluster: Cluster, deadlineAt: number): Promise<Target | undefined> {
+  async startRequired(cluster: Cluster, deadlineAt: number): Promise<PlacementTarget | undefined> {
     const { state, moves, plans, space } = this.#ports;
     space.review(cluster, [...plans.targets(cluster), ...moves.stalled().map(({ record }) => record)]);
     await this.#takeDetour(cluster, deadlineAt);
@@ -97,7 +97,7 @@ export class MoveStarter {
   /** Begins, in their order, the moves that fit beside those in flight. Only a redirect needs no free slot. */
   async #beginFitting(
     cluster: Cluster,
-    targets: readonly Target[],
+    targets: readonly PlacementTarget[],
     { inFlight, deadlineAt }: { readonly inFlight: MetadataState['moves']; readonly deadlineAt: number },
   ): Promise<void> {
     const { space } = this.#ports;
@@ -114,7 +114,7 @@ export class MoveStarter {
     }
   }
 
-  #failedDestination(cluster: Cluster, target: Target): BlockReason | undefined {
+  #failedDestination(cluster: Cluster, target: PlacementTarget): BlockReason | undefined {
     const mustStart = isUrgent(cluster, target) && !this.#ports.state.moves.has(target.partition);
     return mustStart ? undefined : this.#detours.blockReasonFor(cluster, target);
   }
@@ -137,16 +137,16 @@ export class MoveStarter {
    * Groups that are copied within a second come first, so that they do not lack a replica for as long as a large copy
    * takes. Each move that stalls holds a slot for a while, so those that will probably stall too come last.
    */
-  #promisingFirst(cluster: Cluster, targets: readonly Target[]): readonly Target[] {
+  #promisingFirst(cluster: Cluster, targets: readonly PlacementTarget[]): readonly PlacementTarget[] {
     if (targets.length === 0) return targets;
     const { moves, space, config } = this.#ports;
     const suspects = moves.stalled().flatMap(({ blockReason }) => blockReason.destination ?? []);
-    const isDoubtful = (target: Target): boolean => {
+    const isDoubtful = (target: PlacementTarget): boolean => {
       const holders = placementOf(cluster, target.partition);
       const lacksMajority = 2 * holders.filter(cluster.isUp).length <= holders.length;
       return lacksMajority || destinationsOf(cluster, target).some((nodeId) => suspects.includes(nodeId));
     };
-    const isLarge = ({ partition }: Target): boolean =>
+    const isLarge = ({ partition }: PlacementTarget): boolean =>
       (space.survey?.totalsOf(partition).bytes ?? 0) > config.placement.moveBytesPerSecondMax;
     const promising = targets.filter((target) => !isDoubtful(target));
     return [
@@ -157,7 +157,7 @@ export class MoveStarter {
   }
 
   /** The balancing moves that need not wait for a split. */
-  #balancing(cluster: Cluster): readonly Target[] {
+  #balancing(cluster: Cluster): readonly PlacementTarget[] {
     const { splits, state } = this.#ports;
     const planned = this.pending(cluster).filter((target) => !state.moves.has(target.partition) && !isRequired(target));
     const fresh = this.#promisingFirst(cluster, planned);
@@ -177,7 +177,7 @@ export class MoveStarter {
   }
 
   /** `revision` is that of the move that the plan took to be in flight. It may end or change at any time. */
-  async #begin({ partition, target, reason }: Target, deadlineAt: number, revision = 0): Promise<Written> {
+  async #begin({ partition, target, reason }: PlacementTarget, deadlineAt: number, revision = 0): Promise<Written> {
     const { writer, clock, logger } = this.#ports;
     const record: MoveRecord = { partition, target, reason, sinceMs: Math.floor(clock.wallMs()) };
     logger.info({ partition, target, reason }, 'starting a replica move');

@@ -33,7 +33,7 @@ export interface Cluster {
 }
 
 /** A new placement for a partition. It replaces the current one, or the target of a move in flight. */
-export interface Target {
+export interface PlacementTarget {
   readonly partition: PartitionId;
   readonly target: readonly NodeId[];
   readonly reason: MoveReason;
@@ -80,12 +80,12 @@ export function planFor(cluster: Cluster, { balance, leaving, joining, avoided =
   });
 }
 
-export function isRequired({ reason }: Target): boolean {
+export function isRequired({ reason }: PlacementTarget): boolean {
   return reason !== 'balance' && reason !== 'join';
 }
 
 /** A required move, other than the repair of a group that has all its replicas but too many in one zone or host. */
-export function isUrgent(cluster: Pick<Cluster, 'map' | 'moves'>, target: Target): boolean {
+export function isUrgent(cluster: Pick<Cluster, 'map' | 'moves'>, target: PlacementTarget): boolean {
   const separates =
     target.reason === 'repair' && target.target.length === placementOf(cluster, target.partition).length;
   return isRequired(target) && !separates;
@@ -150,7 +150,10 @@ export function placementOf({ map, moves }: Pick<Cluster, 'map' | 'moves'>, id: 
 }
 
 /** The nodes that the move gives a new replica. */
-export function destinationsOf({ map }: Pick<Cluster, 'map'>, { partition, target }: Target): readonly NodeId[] {
+export function destinationsOf(
+  { map }: Pick<Cluster, 'map'>,
+  { partition, target }: PlacementTarget,
+): readonly NodeId[] {
   const replicas = map.partition(partition)?.replicas ?? [];
   return target.filter((nodeId) => !replicas.some((replica) => replica.nodeId === nodeId));
 }
@@ -171,10 +174,13 @@ export function placementWithout(
 }
 
 /** Groups a plan's moves by partition. */
-export function targetsOf(cluster: Pick<Cluster, 'map' | 'moves' | 'isLost'>, { moves }: Plan): readonly Target[] {
+export function targetsOf(
+  cluster: Pick<Cluster, 'map' | 'moves' | 'isLost'>,
+  { moves }: Plan,
+): readonly PlacementTarget[] {
   const byPartition = new Map<PartitionId, Plan['moves'][number][]>();
   for (const move of moves) byPartition.set(move.partition, [...(byPartition.get(move.partition) ?? []), move]);
-  return [...byPartition].map(([partition, changes]): Target => {
+  return [...byPartition].map(([partition, changes]): PlacementTarget => {
     const sources = changes.map(({ from }) => from);
     const destinations = changes.flatMap(({ to }) => (to === undefined ? [] : [to]));
     const kept = placementOf(cluster, partition).filter((nodeId) => !sources.includes(nodeId));
@@ -194,7 +200,10 @@ export function targetsOf(cluster: Pick<Cluster, 'map' | 'moves' | 'isLost'>, { 
  * A draining node counts as down, because it may be connected but wiped, and may then not rejoin.
  * Safety: a quarantined replica that is kept this way stays silent, and repeats its request to be removed.
  */
-export function mayRedirect({ map, moves, isUp, isLow }: Cluster, { partition, target, reason }: Target): boolean {
+export function mayRedirect(
+  { map, moves, isUp, isLow }: Cluster,
+  { partition, target, reason }: PlacementTarget,
+): boolean {
   const current = placementOf({ map, moves }, partition);
   const held = placementOf({ map, moves: new Map() }, partition);
   const isPurge = moves.get(partition)?.record.reason === 'purge';

@@ -1,6 +1,6 @@
 /** Adds to a plan what the cluster will survive once its moves have finished. Pure, and used only for display. */
 import type { Voters } from '../../../topology/group-survival.ts';
-import { nameZones, reportSurvival, type Layout } from '../../../topology/survival.ts';
+import { nameZones, reportSurvival, type SurvivalLayout } from '../../../topology/survival.ts';
 import { criticalZones, spansZones, zoneAdvice } from '../../../topology/zone-advice.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
 import type { PlanSummary } from '../../admin/change-types.ts';
@@ -41,7 +41,7 @@ export function withSurvival(cluster: Cluster, plan: PlanSummary, change: Member
 }
 
 /** Nodes that are down now are assumed to stay down. */
-function layoutAfter(cluster: Cluster, { moves }: PlanSummary, { leaving, joining }: MemberChange): Layout {
+function layoutAfter(cluster: Cluster, { moves }: PlanSummary, { leaving, joining }: MemberChange): SurvivalLayout {
   const { map } = cluster;
   const holders = new Map(allPartitions(cluster).map((id) => [id, new Set(placementOf(cluster, id))]));
   for (const { partition, from, to } of moves) {

@@ -12,7 +12,7 @@ import {
   planFor,
   targetsOf,
   type Cluster,
-  type Target,
+  type PlacementTarget,
 } from './placements.ts';
 import type { MetadataState } from '../../metadata/state.ts';
 
@@ -21,13 +21,13 @@ interface Regrouping {
   readonly inputs: string;
   /** Each group's nodes when the plan was made. */
   readonly origins: ReadonlyMap<PartitionId, readonly NodeId[]>;
-  readonly targets: readonly Target[];
+  readonly targets: readonly PlacementTarget[];
 }
 
 export class Plans {
   readonly #map: PartitionMap;
   readonly #state: MetadataState;
-  readonly #cache = new Map<PlanKind, { readonly inputs: string; readonly targets: readonly Target[] }>();
+  readonly #cache = new Map<PlanKind, { readonly inputs: string; readonly targets: readonly PlacementTarget[] }>();
   #regrouping: Regrouping | undefined;
 
   constructor({ map, state }: { readonly map: PartitionMap; readonly state: MetadataState }) {
@@ -36,7 +36,7 @@ export class Plans {
   }
 
   /** The moves that are still to be started or redirected. */
-  targets(cluster: Cluster): readonly Target[] {
+  targets(cluster: Cluster): readonly PlacementTarget[] {
     if (this.#state.balance !== undefined) return this.#plan('balance', cluster);
     return this.#needsRepair(cluster) ? this.#plan('repair', cluster) : [];
   }
@@ -50,7 +50,7 @@ export class Plans {
     // Quotas shift while a node restarts. That alone must not move replicas back and forth.
     const healthy: Cluster = { ...cluster, isUp: (nodeId) => !cluster.isLost(nodeId) };
     // A repair needs no rebalance, and may be waiting for a node or for disk space.
-    const balances = ({ reason }: Target): boolean => reason === 'balance';
+    const balances = ({ reason }: PlacementTarget): boolean => reason === 'balance';
     return this.#plan('ideal', healthy).some(balances) && this.#plan('balance', cluster).some(balances);
   }
 
@@ -62,7 +62,7 @@ export class Plans {
     return hasGap || hasCrowdedHost(cluster) || hasCrowdedZone(cluster);
   }
 
-  #plan(kind: PlanKind, cluster: Cluster): readonly Target[] {
+  #plan(kind: PlanKind, cluster: Cluster): readonly PlacementTarget[] {
     const { isUp, isLost, isLow } = cluster;
     const moves = [...this.#state.moves.values()].map(({ revision }) => revision);
     const nodes = this.#map.nodes.map(({ nodeId }) => [isUp(nodeId), isLost(nodeId), isLow(nodeId)]);
@@ -84,7 +84,7 @@ export class Plans {
    * Follows one plan to its end, unless the nodes or the groups change. Planning again after every move could alternate
    * between two sets of teams for ever. The metadata group moves last, because that may replace the controller.
    */
-  #regroup(cluster: Cluster, inputs: string): readonly Target[] {
+  #regroup(cluster: Cluster, inputs: string): readonly PlacementTarget[] {
     const rest = this.#regrouping?.inputs === inputs ? restOf(cluster, this.#regrouping) : [];
     if (rest.length > 0) return rest;
     this.#regrouping = undefined;
@@ -101,7 +101,7 @@ function formsTeams({ map, teams, replicationFactor: factor }: Cluster): boolean
 }
 
 /** The moves that have not started. None if a group has changed in another way, which voids the plan. */
-function restOf(cluster: Cluster, { origins, targets }: Regrouping): readonly Target[] {
+function restOf(cluster: Cluster, { origins, targets }: Regrouping): readonly PlacementTarget[] {
   const goals = new Map(targets.map(({ partition, target }) => [partition, target]));
   const isValid = [...origins].every(([id, origin]) => {
     const current = placementOf(cluster, id);

@@ -15,7 +15,7 @@ import {
   isUrgent,
   placementOf,
   type Cluster,
-  type Target,
+  type PlacementTarget,
 } from '../moves/placements.ts';
 import type { DiskSurvey } from './disk-survey.ts';
 
@@ -112,7 +112,7 @@ export class DiskBudget {
   }
 
   /** What the move asks of the node's file system, if it also gives each of `others` a copy. */
-  demandOf(nodeId: NodeId, target: Target, others: readonly NodeId[] = []): Demand {
+  demandOf(nodeId: NodeId, target: PlacementTarget, others: readonly NodeId[] = []): Demand {
     const { partition } = target;
     return {
       copies: new Map([nodeId, ...others].map((to) => [to, this.#survey.copyBytes(partition, to)])),
@@ -122,25 +122,25 @@ export class DiskBudget {
   }
 
   /** Whether the node could receive a replica in this move, if each of `others` receives one too. */
-  fits(nodeId: NodeId, target: Target, others: readonly NodeId[] = []): boolean {
+  fits(nodeId: NodeId, target: PlacementTarget, others: readonly NodeId[] = []): boolean {
     return !this.#cluster.isLow(nodeId) && this.#missingBytes(nodeId, this.demandOf(nodeId, target, others)) <= 0;
   }
 
   /** The move's new receivers that lack the space. On a shared file system, the earlier receivers get it first. */
-  shortNodes(target: Target, receivers = receiversOf(this.#cluster, target)): readonly NodeId[] {
+  shortNodes(target: PlacementTarget, receivers = receiversOf(this.#cluster, target)): readonly NodeId[] {
     const fitting: NodeId[] = [];
     for (const nodeId of receivers) if (this.fits(nodeId, target, fitting)) fitting.push(nodeId);
     return receivers.filter((nodeId) => !fitting.includes(nodeId));
   }
 
-  claim(target: Target, receivers = receiversOf(this.#cluster, target)): void {
+  claim(target: PlacementTarget, receivers = receiversOf(this.#cluster, target)): void {
     for (const nodeId of receivers) {
       this.#claimsOn(nodeId).moveBytes += this.#survey.copyBytes(target.partition, nodeId);
     }
   }
 
   /** Counts the space that the move will free. That serves only to predict whether later moves will fit. */
-  release({ partition, target }: Target): void {
+  release({ partition, target }: PlacementTarget): void {
     for (const nodeId of placementOf(this.#cluster, partition)) {
       if (!target.includes(nodeId)) this.#claimsOn(nodeId).releasedBytes += this.#survey.copyBytes(partition, nodeId);
     }
@@ -154,7 +154,7 @@ export class DiskBudget {
 }
 
 /** The nodes that would get a copy, apart from those to which the partition's move in flight already leads. */
-export function receiversOf(cluster: Pick<Cluster, 'map' | 'moves'>, target: Target): readonly NodeId[] {
+export function receiversOf(cluster: Pick<Cluster, 'map' | 'moves'>, target: PlacementTarget): readonly NodeId[] {
   const planned = placementOf(cluster, target.partition);
   return destinationsOf(cluster, target).filter((nodeId) => !planned.includes(nodeId));
 }

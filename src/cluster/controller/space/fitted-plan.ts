@@ -1,8 +1,15 @@
 /** The plan that an operator sees: with the receivers that have the space, and a warning for each that lacks it. */
 import { nameGroups } from '../../../api/texts/waiting-text.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
-import type { Plan, Planned } from '../../planner/types.ts';
-import { placementOf, planFor, targetsOf, type Cluster, type PlanOptions, type Target } from '../moves/placements.ts';
+import type { Plan, PlannedReplicaMove } from '../../planner/types.ts';
+import {
+  placementOf,
+  planFor,
+  targetsOf,
+  type Cluster,
+  type PlanOptions,
+  type PlacementTarget,
+} from '../moves/placements.ts';
 import { lacksSpace } from '../block-reasons.ts';
 import { DiskBudget } from './disk-budget.ts';
 import { fitTargets } from './fitting.ts';
@@ -34,7 +41,7 @@ export function fittedPlan(cluster: Cluster, options: PlanOptions): Plan {
 }
 
 /** Only a required move is redirected. */
-function movesOf(cluster: Cluster, { partition, target, reason }: Target): readonly Planned[] {
+function movesOf(cluster: Cluster, { partition, target, reason }: PlacementTarget): readonly PlannedReplicaMove[] {
   const held = placementOf(cluster, partition);
   const sources = held.filter((nodeId) => !target.includes(nodeId));
   const receivers = target.filter((nodeId) => !held.includes(nodeId));

@@ -4,12 +4,19 @@
  * waits. Pure.
  */
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
-import { isRequired, planFor, targetsOf, type Cluster, type PlanOptions, type Target } from '../moves/placements.ts';
+import {
+  isRequired,
+  planFor,
+  targetsOf,
+  type Cluster,
+  type PlanOptions,
+  type PlacementTarget,
+} from '../moves/placements.ts';
 import { receiversOf, type DiskBudget } from './disk-budget.ts';
 
 export interface Fitting {
   /** The moves that fit, one after another. */
-  readonly targets: ReadonlyMap<PartitionId, Target>;
+  readonly targets: ReadonlyMap<PartitionId, PlacementTarget>;
   /** The planned receivers for which each partition waits. It may also have a move, if another of its replicas fits. */
   readonly waiting: ReadonlyMap<PartitionId, readonly NodeId[]>;
   /** How much more free space each of those needs for all moves to its file system. It is 0 if that is unknown. */
@@ -24,16 +31,16 @@ interface FittingInput {
   readonly change?: Pick<PlanOptions, 'leaving' | 'joining'>;
 }
 
-export function fitTargets(planned: readonly Target[], input: FittingInput): Fitting {
+export function fitTargets(planned: readonly PlacementTarget[], input: FittingInput): Fitting {
   const { cluster, budget } = input;
   const alternativeTo = alternatives(input);
-  const targets = new Map<PartitionId, Target>();
-  const accept = (target: Target): void => {
+  const targets = new Map<PartitionId, PlacementTarget>();
+  const accept = (target: PlacementTarget): void => {
     targets.set(target.partition, target);
     budget.claim(target);
     budget.release(target);
   };
-  const unfitted: Target[] = [];
+  const unfitted: PlacementTarget[] = [];
   for (const target of [...planned.filter(isRequired), ...planned.filter((one) => !isRequired(one))]) {
     const fitted = budget.shortNodes(target).length === 0 ? target : alternativeTo(target);
     if (fitted !== undefined) accept(fitted);
@@ -67,10 +74,14 @@ export function fitTargets(planned: readonly Target[], input: FittingInput): Fit
 }
 
 /** Plans a required move again without the nodes that lack its space. Partitions of similar sizes share such a plan. */
-function alternatives({ cluster, budget, change = {} }: FittingInput): (target: Target) => Target | undefined {
-  const plans = new Map<string, ReadonlyMap<PartitionId, Target>>();
+function alternatives({
+  cluster,
+  budget,
+  change = {},
+}: FittingInput): (target: PlacementTarget) => PlacementTarget | undefined {
+  const plans = new Map<string, ReadonlyMap<PartitionId, PlacementTarget>>();
   const nodes = [...cluster.map.nodes, ...(change.joining === undefined ? [] : [change.joining])];
-  const plannedWithout = (avoided: readonly NodeId[], partition: PartitionId): Target | undefined => {
+  const plannedWithout = (avoided: readonly NodeId[], partition: PartitionId): PlacementTarget | undefined => {
     const key = avoided.join();
     let plan = plans.get(key);
     if (plan === undefined) {

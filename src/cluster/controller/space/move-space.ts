@@ -7,7 +7,7 @@ import type { Logger } from '../../../base/logger.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
 import type { BlockReason } from '../../admin/change-types.ts';
 import type { StalledMove } from '../moves/move-tracker.ts';
-import { destinationsOf, type Cluster, type Target } from '../moves/placements.ts';
+import { destinationsOf, type Cluster, type PlacementTarget } from '../moves/placements.ts';
 import { lacksSpace } from '../block-reasons.ts';
 import { DiskBudget, receiversOf, type Demand } from './disk-budget.ts';
 import { DiskSurvey, type SurveyPorts } from './disk-survey.ts';
@@ -36,7 +36,9 @@ export class MoveSpace {
   #measuredAt = -Infinity;
   /** When each planned receiver was first missing from the survey. */
   #unmeasuredSince = new Map<NodeId, number>();
-  #fitted: { readonly planned: readonly Target[]; readonly survey: DiskSurvey; readonly fitting: Fitting } | undefined;
+  #fitted:
+    | { readonly planned: readonly PlacementTarget[]; readonly survey: DiskSurvey; readonly fitting: Fitting }
+    | undefined;
   #loggedNodes = '';
 
   constructor(ports: MoveSpacePorts) {
@@ -57,7 +59,7 @@ export class MoveSpace {
   }
 
   /** Call it in each pass, with the moves that are planned or stalled. */
-  review(cluster: Cluster, targets: readonly Target[]): void {
+  review(cluster: Cluster, targets: readonly PlacementTarget[]): void {
     const receivers = new Set(targets.flatMap((target) => destinationsOf(cluster, target)));
     if (receivers.size === 0) return this.reset();
     const now = this.#ports.clock.monotonicMs();
@@ -74,20 +76,24 @@ export class MoveSpace {
     return this.#survey && new DiskBudget(cluster, this.#survey);
   }
 
-  mayStart(cluster: Cluster, target: Target, budget: DiskBudget | undefined): boolean {
+  mayStart(cluster: Cluster, target: PlacementTarget, budget: DiskBudget | undefined): boolean {
     const receivers = receiversOf(cluster, target);
     if (budget === undefined) return receivers.length === 0;
     return !receivers.some((nodeId) => this.#isAwaited(nodeId)) && budget.shortNodes(target, receivers).length === 0;
   }
 
   /** The planned moves without those that lack space, and with other receivers where that helps. */
-  fit(cluster: Cluster, planned: readonly Target[]): readonly Target[] {
+  fit(cluster: Cluster, planned: readonly PlacementTarget[]): readonly PlacementTarget[] {
     const fitting = this.#fittingOf(cluster, planned);
     return fitting === undefined ? planned : planned.flatMap(({ partition }) => fitting.targets.get(partition) ?? []);
   }
 
   /** Why `fit` omits one of the planned moves. */
-  blockReasonFor(cluster: Cluster, planned: readonly Target[], { partition }: Target): BlockReason | undefined {
+  blockReasonFor(
+    cluster: Cluster,
+    planned: readonly PlacementTarget[],
+    { partition }: PlacementTarget,
+  ): BlockReason | undefined {
     const fitting = this.#fittingOf(cluster, planned);
     const nodes = fitting?.targets.has(partition) === true ? undefined : fitting?.waiting.get(partition);
     if (nodes === undefined) return undefined;
@@ -132,7 +138,7 @@ export class MoveSpace {
   }
 
   /** `planned` is the same array until the plan's inputs change. */
-  #fittingOf(cluster: Cluster, planned: readonly Target[]): Fitting | undefined {
+  #fittingOf(cluster: Cluster, planned: readonly PlacementTarget[]): Fitting | undefined {
     const survey = this.#survey;
     if (survey === undefined) return undefined;
     if (this.#fitted?.planned === planned && this.#fitted.survey === survey) return this.#fitted.fitting;

@@ -14,7 +14,7 @@ import type { Infer } from '../../../network/rpc/schema.ts';
 import type { RpcRegistry } from '../../../network/rpc/server.ts';
 import type { PartitionDescriptor } from '../../map/descriptors.ts';
 import { isUnanswered, type LeaderCall, type LeaderCalls, type Unanswered } from '../../routing/leader-calls.ts';
-import { Leaderships, type Leadership, type LeadershipPorts } from '../../split/leadership.ts';
+import { SplitLeaderships, type SplitLeadership, type LeadershipPorts } from '../../split/leadership.ts';
 
 export interface LargeTagsPorts extends LeadershipPorts {
   readonly calls: LeaderCalls;
@@ -47,7 +47,7 @@ const hashesPerPage = 8;
 
 export class LargeTags {
   readonly #ports: LargeTagsPorts;
-  readonly #leaderships: Leaderships;
+  readonly #leaderships: SplitLeaderships;
   readonly #call: LeaderCall<{ readonly from: Uint8Array }, PageSizes>;
   readonly #verdicts = new Map<PartitionId, TagVerdict>();
   #isReading = false;
@@ -55,7 +55,7 @@ export class LargeTags {
 
   constructor(ports: LargeTagsPorts) {
     this.#ports = ports;
-    this.#leaderships = new Leaderships(ports);
+    this.#leaderships = new SplitLeaderships(ports);
     this.#call = {
       kind: 'split.sizes',
       payload: v.object({ from: field.bytes }),
@@ -118,7 +118,7 @@ export class LargeTags {
   }
 }
 
-async function readPage({ partition, storage, check }: Leadership, from: Uint8Array): Promise<PageSizes> {
+async function readPage({ partition, storage, check }: SplitLeadership, from: Uint8Array): Promise<PageSizes> {
   const range = { from, to: undefined, reverse: false, keysOnly: false, expiredBy: 0, expiredMax: 1, isBulk: true };
   const { values, moreAfter } = await storage.values(partition, { ...range, limit: pageKeys, bytesMax: pageBytes });
   check();

@@ -22,7 +22,7 @@ import type { Cluster } from '../moves/placements.ts';
 import { nextPartitionId, partitionCount } from './split-plan.ts';
 import type { SplitSurvey } from './split-survey.ts';
 import type { MetadataState } from '../../metadata/state.ts';
-import type { Guard, MetadataWriter, RecordChange } from '../../metadata/writer.ts';
+import type { RevisionGuard, MetadataWriter, RecordChange } from '../../metadata/writer.ts';
 
 export interface SplitsPorts {
   readonly map: LiveMap;
@@ -35,7 +35,7 @@ export interface SplitsPorts {
   readonly onFailure: (error: unknown) => void;
 }
 
-interface SplitProgress extends SplitStatus {
+interface TrackedSplit extends SplitStatus {
   readonly stallDetector: StallDetector;
 }
 
@@ -45,7 +45,7 @@ const abandonedListedMs = 60 * 60_000;
 export class Splits {
   readonly #ports: SplitsPorts;
   /** By child, as of the last step. */
-  readonly #progress = new Map<PartitionId, SplitProgress>();
+  readonly #progress = new Map<PartitionId, TrackedSplit>();
   /** By child. */
   readonly #steps = new BackgroundSteps<PartitionId>();
 
@@ -219,7 +219,7 @@ export class Splits {
   }
 
   /** Safety: a node that is rejoining or leaving was cleared of all groups that existed, and must not get a new one. */
-  #guardsOf({ id, replicas }: PartitionDescriptor): readonly Guard[] {
+  #guardsOf({ id, replicas }: PartitionDescriptor): readonly RevisionGuard[] {
     const { nodes, partitions, partitioning } = this.#ports.state;
     return [
       // No split slips in after a cancel, or after `auto` was switched off.

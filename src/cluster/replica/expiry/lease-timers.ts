@@ -12,7 +12,7 @@ import { formatLeaseId, isStub, leaseGraceMs, type LeaseRecord } from '../../../
 import { isExpired, type StateWrite } from '../../../core/kv/types.ts';
 import type { LeaseRows, LeaseTableName, RowPage, Storage } from '../../../core/ports/storage.ts';
 import type { ReplicaOutcome } from '../outcomes.ts';
-import { isAttached, KeyPage, type LeaseTables } from '../read/lease-reads.ts';
+import { isAttached, LeaseKeyPage, type LeaseTables } from '../read/lease-reads.ts';
 
 export interface LeaseTimersOptions extends Omit<LeaseTables, 'storage'> {
   readonly storage: Pick<Storage, 'leaseRows'>;
@@ -47,7 +47,7 @@ interface Timer {
 }
 
 /** State that only a leader keeps. It is discarded when the leadership ends. */
-interface LeaderState {
+interface LeaderTimerState {
   /** When the first record was seen. Reading the log clock of an unused partition would start it. */
   since: number | undefined;
   readonly timers: Map<string, Timer>;
@@ -63,7 +63,7 @@ interface LeaderState {
 
 export class LeaseTimers {
   readonly #options: LeaseTimersOptions;
-  #leading: LeaderState | undefined;
+  #leading: LeaderTimerState | undefined;
 
   constructor(options: LeaseTimersOptions) {
     this.#options = options;
@@ -99,7 +99,7 @@ export class LeaseTimers {
 
   /** Entries that are applied later reach `applied`, so the state need not be complete yet. */
   lead(): void {
-    const leading: LeaderState = {
+    const leading: LeaderTimerState = {
       since: undefined,
       timers: new Map(),
       owners: new Usage(),
@@ -147,7 +147,7 @@ export class LeaseTimers {
     this.#run(leading, () => this.#prune(leading, now));
   }
 
-  async #load(leading: LeaderState): Promise<void> {
+  async #load(leading: LeaderTimerState): Promise<void> {
     const removed = (leading.removed = new Set());
     for await (const { row } of this.#rowsOf('records')) {
       if (this.#leading !== leading) return;
@@ -167,7 +167,7 @@ export class LeaseTimers {
     }
   }
 
-  #set(leading: LeaderState, record: LeaseRecord): void {
+  #set(leading: LeaderTimerState, record: LeaseRecord): void {
     const name = formatLeaseId(record.id);
     const timer = leading.timers.get(name) ?? { record, dueAt: 0, busy: false };
     timer.record = record;
@@ -178,14 +178,14 @@ export class LeaseTimers {
     this.#schedule(leading, timer);
   }
 
-  #remove({ timers, owners, removed }: LeaderState, name: string): void {
+  #remove({ timers, owners, removed }: LeaderTimerState, name: string): void {
     removed?.add(name);
     const timer = timers.get(name);
     if (timer !== undefined) owners.add(timer.record.owner, -1);
     timers.delete(name);
   }
 
-  #schedule(leading: LeaderState, timer: Timer): void {
+  #schedule(leading: LeaderTimerState, timer: Timer): void {
     const { record } = timer;
     const now = this.#options.now();
     leading.since ??= now;
@@ -199,7 +199,7 @@ export class LeaseTimers {
     leading.nextAt = Math.min(leading.nextAt, timer.dueAt);
   }
 
-  #dispatchDue(leading: LeaderState, now: number): void {
+  #dispatchDue(leading: LeaderTimerState, now: number): void {
     const dueMax = batchRecordsMax * this.#options.limitFactor;
     const overdue: Timer[] = [];
     const others: Timer[] = [];
@@ -215,7 +215,7 @@ export class LeaseTimers {
     while (due.length > 0) this.#dispatch(leading, due.splice(0, batchRecordsMax));
   }
 
-  #dispatch(leading: LeaderState, batch: readonly Timer[]): void {
+  #dispatch(leading: LeaderTimerState, batch: readonly Timer[]): void {
     for (const timer of batch) timer.busy = true;
     this.#run(leading, async () => {
       await this.#options.onLeasesDue(
@@ -230,12 +230,12 @@ export class LeaseTimers {
   }
 
   /** A write without the lease leaves the key's attachment behind, because looking for one would slow every write. */
-  async #prune(leading: LeaderState, startedAt: number): Promise<void> {
+  async #prune(leading: LeaderTimerState, startedAt: number): Promise<void> {
     const { state, now, propose } = this.#options;
-    let page = new KeyPage();
+    let page = new LeaseKeyPage();
     const flush = async (): Promise<void> => {
       const body = encodeCommand({ type: 'lease', step: 'detach', keys: page.keys, forget: [] });
-      page = new KeyPage();
+      page = new LeaseKeyPage();
       await new Promise((resolve) => propose(body, resolve));
     };
     for await (const { name, row } of this.#rowsOf('attachments')) {
@@ -252,7 +252,7 @@ export class LeaseTimers {
   }
 
   /** Storage rejects reads when the replica or the node stops, which is no failure. */
-  #run(leading: LeaderState, work: () => Promise<void>): void {
+  #run(leading: LeaderTimerState, work: () => Promise<void>): void {
     work().catch((error: unknown) => {
       if (this.#leading === leading) this.#options.onFailure(error);
     });

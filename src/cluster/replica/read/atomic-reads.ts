@@ -13,7 +13,7 @@ import { isRestoring } from '../../../core/kv/restore-record.ts';
 import { lockName } from '../../../core/kv/transaction-table.ts';
 import { isExpired, type CommandResult, type StateReader, type Trial } from '../../../core/kv/types.ts';
 import type { ChangeLog, ChangePoint } from '../change-log.ts';
-import type { Observation, ReplicaOutcome } from '../outcomes.ts';
+import type { ObservedVersions, ReplicaOutcome } from '../outcomes.ts';
 import type { CollectQuery, Waiting } from '../pending.ts';
 import { removeExpired } from './expired-keys.ts';
 import type { RangeReadsOptions } from './range-reads.ts';
@@ -65,7 +65,7 @@ export function collect(
 }
 
 /** `state` is applied up to `point`. It may be outdated, and its keys may be locked or expired. */
-export function observe(state: StateReader, point: ChangePoint, keys: readonly Uint8Array[]): Observation {
+export function observe(state: StateReader, point: ChangePoint, keys: readonly Uint8Array[]): ObservedVersions {
   const versions: number[] = [];
   for (const key of keys) {
     const header = state.header(key);
@@ -93,7 +93,7 @@ export function evaluate(state: StateReader, { share, readBytesMax }: CollectQue
 function hasChanged(
   { changes }: AtomicReadOptions,
   keys: readonly Uint8Array[],
-  { previous, current }: { readonly previous: Observation; readonly current: Observation },
+  { previous, current }: { readonly previous: ObservedVersions; readonly current: ObservedVersions },
 ): boolean {
   if (previous.generation !== current.generation || previous.index > current.index) return true;
   if (current.versions.some((version, at) => version !== previous.versions[at])) return true;

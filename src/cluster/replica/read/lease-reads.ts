@@ -61,8 +61,8 @@ async function readKeys(
   { ids, includeObsolete }: Extract<LeaseQuery, { type: 'keys' }>,
   logTime: number,
 ): Promise<CommandResult> {
-  const page = new KeyPage();
-  let locked = { revision: -1, page: new KeyPage() };
+  const page = new LeaseKeyPage();
+  let locked = { revision: -1, page: new LeaseKeyPage() };
   let count = 0;
   for await (const name of attachedTo(tables, recordsOf(tables, ids))) {
     if (!includeObsolete && !isOwnAttached(tables.state, name, logTime)) continue;
@@ -70,7 +70,7 @@ async function readKeys(
     count += 1;
     const intent = includeObsolete ? tables.state.transactions().holderOf(lockName(name)) : undefined;
     if (intent === undefined) page.add(name);
-    else if (intent.revision > locked.revision) locked = { revision: intent.revision, page: new KeyPage() };
+    else if (intent.revision > locked.revision) locked = { revision: intent.revision, page: new LeaseKeyPage() };
     if (intent?.revision === locked.revision && !locked.page.isFull) locked.page.add(name);
   }
   const { keys } = page.keys.length > 0 ? page : locked.page;
@@ -107,7 +107,7 @@ function isOwnAttached(state: StateReader, key: Uint8Array, logTime: number): bo
   return isAttached(state, key, logTime) && ownsKey(state.rangeRecord() ?? neverSplit, key);
 }
 
-export class KeyPage {
+export class LeaseKeyPage {
   readonly keys: Uint8Array[] = [];
   #bytes = 0;
 

@@ -40,7 +40,7 @@ export interface RangeChecksOptions {
 }
 
 /** The lock names with `from` <= name < `to`, as of the entry at `index`. */
-interface NameRange {
+interface CheckedNameRange {
   readonly from: string;
   readonly to: string | undefined;
   readonly index: number;
@@ -101,7 +101,7 @@ export class RangeChecks {
    * Never waits: checks are outside the order in which transactions take locks, so waiting could deadlock. A
    * transaction that only reads a key of the ranges does not change them, and is ignored.
    */
-  #checkLocks(ranges: readonly NameRange[], own: TransactionId | undefined): RangeStatus {
+  #checkLocks(ranges: readonly CheckedNameRange[], own: TransactionId | undefined): RangeStatus {
     const isCompared = (name: string): boolean => ranges.some((range) => contains(range, name));
     const holders = new Set<Intent>();
     for (const [name, holder] of this.#options.state.transactions().locks()) if (isCompared(name)) holders.add(holder);
@@ -119,7 +119,7 @@ export class RangeChecks {
 
   /** Yields to the event loop after each slice. Undefined if the replica no longer leads, or the deadline has passed. */
   async #checkLog(
-    ranges: readonly NameRange[],
+    ranges: readonly CheckedNameRange[],
     applied: ChangePoint,
     deadlineAt: number,
   ): Promise<RangeStatus | undefined> {
@@ -144,11 +144,11 @@ export class RangeChecks {
   }
 }
 
-export function nameRangeOf({ from, to, index }: ComparedRange): NameRange {
+export function nameRangeOf({ from, to, index }: ComparedRange): CheckedNameRange {
   return { from: lockName(from), to: to && lockName(to), index };
 }
 
-export function contains({ from, to }: NameRange, name: string): boolean {
+export function contains({ from, to }: CheckedNameRange, name: string): boolean {
   return name >= from && (to === undefined || name < to);
 }
 

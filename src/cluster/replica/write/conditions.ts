@@ -16,11 +16,11 @@ export interface WriteConditions {
   /** Monotonic ms. */
   readonly deadlineAt: number;
   /** Checks the ranges of a transaction. A write with a guard has an entry of its own. */
-  readonly guard?: Guard | undefined;
+  readonly guard?: AppendGuard | undefined;
 }
 
 /** Whether a write that is stamped with `logTime` may be the next entry of the log. */
-export type Guard = (logTime: number) => boolean;
+export type AppendGuard = (logTime: number) => boolean;
 
 /** The state of the leader as it is about to append an entry. */
 export interface AppendState {

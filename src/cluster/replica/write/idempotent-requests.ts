@@ -28,7 +28,7 @@ export interface IdempotentRequestsOptions {
 
 export type WriteRefusal = Extract<ReplicaOutcome, { type: 'overloaded' | 'disk_full' }>;
 
-type Waiter = Waiting<ReplicaOutcome>;
+type IdempotentWaiter = Waiting<ReplicaOutcome>;
 
 export class IdempotentRequests {
   readonly #options: IdempotentRequestsOptions;
@@ -40,7 +40,7 @@ export class IdempotentRequests {
   }
 
   /** Returns the waiter to use for `body`, or the reason to refuse it. The waiter's `answer` must be called. */
-  admit(body: Buffer, waiting: Waiter): Waiter | { readonly refused: string } {
+  admit(body: Buffer, waiting: IdempotentWaiter): IdempotentWaiter | { readonly refused: string } {
     const names = requestNames(body);
     if (names.length === 0) return waiting;
     if (this.#isFull(names)) {

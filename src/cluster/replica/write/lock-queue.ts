@@ -39,40 +39,40 @@ export interface DiskLoad {
   resume(): void;
 }
 
-export interface LockedWrite extends Request, WriteConditions {
+export interface LockedWrite extends LockQueueRequest, WriteConditions {
   readonly body: Buffer;
   readonly load: DiskLoad | undefined;
 }
 
 /** Makes one attempt. Each has its own `body` and `answer`. */
-export type ProposeWrite<Write> = (body: Buffer, write: Write, answer: Request['answer']) => void;
+export type ProposeWrite<Write> = (body: Buffer, write: Write, answer: LockQueueRequest['answer']) => void;
 
-type Request = Waiting<ReplicaOutcome>;
-type KeyBounds = Pick<KeyRange, 'from' | 'to'>;
-type Lock = readonly [name: string, holder: Intent];
+type LockQueueRequest = Waiting<ReplicaOutcome>;
+type LockKeyBounds = Pick<KeyRange, 'from' | 'to'>;
+type IntentLock = readonly [name: string, holder: Intent];
 
 /** Lock names with `from` <= name < `to`. */
-interface NameRange {
+interface LockNameRange {
   readonly from: string;
   readonly to: string | undefined;
 }
 
-interface Waiter extends Request, QueueMember {
+interface LockWaiter extends LockQueueRequest, QueueMember {
   readonly arrival: number;
   readonly load?: DiskLoad | undefined;
   /** The locks that it waits for now. */
-  readonly locks: (table: ReadonlyTransactionTable) => readonly Lock[];
+  readonly locks: (table: ReadonlyTransactionTable) => readonly IntentLock[];
   readonly resume: () => void;
   /** The keys of a write, sorted. It claims them, and yields to the claims of earlier waiters. */
   readonly names?: readonly string[];
   /** The range of a scan, which claims it against prepares only. */
-  readonly range?: NameRange;
+  readonly range?: LockNameRange;
   /** The caller did not name the locked key, and may not be allowed to know it. */
   readonly hidesKey?: boolean;
   /** Set for a step whose transaction holds locks in another partition: how long it may wait. */
   readonly waitMsMax?: number | undefined;
   /** The oldest of `locks`, cached for as long as it is held. */
-  lock?: Lock | undefined;
+  lock?: IntentLock | undefined;
   /** A prepare that was proposed keeps its claim until it is applied. */
   inFlight?: boolean;
 }
@@ -84,8 +84,8 @@ interface WaitLimits {
   readonly queuesUntil: number;
 }
 
-interface Entry extends WaitLimits {
-  readonly waiter: Waiter;
+interface LockQueueEntry extends WaitLimits {
+  readonly waiter: LockWaiter;
   readonly queue: KeyQueue;
   /** Log time. */
   readonly queuedAt: number;
@@ -104,10 +104,10 @@ const reserveShare = 0.35;
 export class KeyLockQueue {
   readonly #options: KeyLockQueueOptions;
   /** In order of arrival. */
-  #entries: Entry[] = [];
+  #entries: LockQueueEntry[] = [];
   readonly #queues: KeyQueues;
   readonly #claimedNames = new Set<string>();
-  #claimedRanges: NameRange[] = [];
+  #claimedRanges: LockNameRange[] = [];
   #stuckSlots = 0;
   #arrivals = 0;
 
@@ -142,21 +142,21 @@ export class KeyLockQueue {
   }
 
   /** This and the next two methods call `resume` when the state may be read, or else respond to `request`. */
-  whenUnlocked(key: Uint8Array, request: Request, resume: () => void): void {
+  whenUnlocked(key: Uint8Array, request: LockQueueRequest, resume: () => void): void {
     const name = lockName(key);
     this.#read(request, { resume, locks: (table) => locksOn(table, [name]) });
   }
 
-  whenRangeUnlocked(keys: KeyBounds, request: Request, resume: () => void): void {
+  whenRangeUnlocked(keys: LockKeyBounds, request: LockQueueRequest, resume: () => void): void {
     const range = nameRange(keys);
     this.#read(request, { resume, locks: (table) => locksIn(table, range), range });
   }
 
   /** Waits for the current intents, not for later ones. With `keys`, only for those that lock one of them. */
-  afterIntents(request: Request, resume: () => void, keys?: KeyBounds): void {
+  afterIntents(request: LockQueueRequest, resume: () => void, keys?: LockKeyBounds): void {
     const range = keys === undefined ? { from: '', to: undefined } : nameRange(keys);
     const existing = locksIn(this.#options.state.transactions(), range);
-    const locks = (table: ReadonlyTransactionTable): Lock[] => existing.filter((lock) => isHeld(table, lock));
+    const locks = (table: ReadonlyTransactionTable): IntentLock[] => existing.filter((lock) => isHeld(table, lock));
     this.#read(request, { resume, locks, hidesKey: keys === undefined });
   }
 
@@ -179,13 +179,13 @@ export class KeyLockQueue {
     for (const entry of waiting) this.#reject(entry, this.#options.outcomes.notLeader());
   }
 
-  #read(request: Request, parts: Pick<Waiter, 'locks' | 'resume' | 'range' | 'hidesKey'>): void {
+  #read(request: LockQueueRequest, parts: Pick<LockWaiter, 'locks' | 'resume' | 'range' | 'hidesKey'>): void {
     const { deadlineAt, answer, failOnStall } = request;
     const arrival = (this.#arrivals += 1);
     this.#wait({ deadlineAt, answer, failOnStall, arrival, slots: 1, isPrepare: false, ...parts });
   }
 
-  #writer<Write extends LockedWrite>(write: Write, arrival: number, propose: ProposeWrite<Write>): Waiter {
+  #writer<Write extends LockedWrite>(write: Write, arrival: number, propose: ProposeWrite<Write>): LockWaiter {
     const { clock, limits } = this.#options;
     const { body, deadlineAt, answer, load, failOnStall } = write;
     const { command, dedup } = decodeCommand(body);
@@ -207,7 +207,7 @@ export class KeyLockQueue {
       else answer(outcome);
       if (waiter.isPrepare) this.#advance();
     };
-    const waiter: Waiter = {
+    const waiter: LockWaiter = {
       arrival,
       deadlineAt,
       answer,
@@ -225,14 +225,14 @@ export class KeyLockQueue {
   }
 
   /** Nothing blocks a write that only shared its entry with a locked one. A write that `hadTurn` keeps its place. */
-  #wait(waiter: Waiter, hadTurn = false): void {
+  #wait(waiter: LockWaiter, hadTurn = false): void {
     const name = this.#blockedOn(waiter);
     if (name === undefined) waiter.resume();
     else if (hadTurn && waiter.waitMsMax !== 0) this.#insert(waiter, name);
     else this.#enqueue(waiter, name);
   }
 
-  #enqueue(waiter: Waiter, name: string): void {
+  #enqueue(waiter: LockWaiter, name: string): void {
     const { clock, onWait } = this.#options;
     if (waiter.waitMsMax === 0) return waiter.answer(this.#conflict(waiter, name));
     onWait();
@@ -246,7 +246,7 @@ export class KeyLockQueue {
     this.#insert(waiter, name);
   }
 
-  #insert(waiter: Waiter, name: string): void {
+  #insert(waiter: LockWaiter, name: string): void {
     const { clock, limits, leads } = this.#options;
     if (!leads()) return waiter.answer(this.#options.outcomes.notLeader());
     const entry = {
@@ -263,7 +263,7 @@ export class KeyLockQueue {
     if (waitMs < 2 * limits.tickMs) clock.after(Math.max(0, Math.ceil(waitMs)), () => this.tick());
   }
 
-  #limitsOf({ deadlineAt, names, waitMsMax = Infinity }: Waiter): WaitLimits {
+  #limitsOf({ deadlineAt, names, waitMsMax = Infinity }: LockWaiter): WaitLimits {
     const { clock, limits } = this.#options;
     const nowMs = clock.monotonicMs();
     const leftMs = Math.min(deadlineAt - nowMs, waitMsMax);
@@ -279,8 +279,8 @@ export class KeyLockQueue {
     this.#claimedNames.clear();
     this.#claimedRanges = [];
     this.#stuckSlots = 0;
-    const ready: Waiter[] = [];
-    const refused: Entry[] = [];
+    const ready: LockWaiter[] = [];
+    const refused: LockQueueEntry[] = [];
     this.#entries = this.#entries.filter((entry) => {
       const { waiter, queue, waitsUntil, queuesUntil } = entry;
       if (waiter.inFlight !== true) {
@@ -312,7 +312,7 @@ export class KeyLockQueue {
   }
 
   /** The key that the waiter must wait for now, if any. Updates `waiter.lock`. */
-  #blockedOn(waiter: Waiter): string | undefined {
+  #blockedOn(waiter: LockWaiter): string | undefined {
     const table = this.#options.state.transactions();
     if (waiter.lock === undefined || !isHeld(table, waiter.lock)) waiter.lock = oldest(waiter.locks(table));
     const isClaimed = (name: string): boolean =>
@@ -321,7 +321,7 @@ export class KeyLockQueue {
   }
 
   /** A transaction that waited for a stuck one would keep its keys in other partitions locked meanwhile. */
-  #mayStay(waiter: Waiter): boolean {
+  #mayStay(waiter: LockWaiter): boolean {
     if (this.#failsOnStall(waiter)) return false;
     if (!this.#waitsForStuck(waiter)) return true;
     return waiter.waitMsMax === undefined && this.#stuckSlots + waiter.slots <= stuckSlotsMax;
@@ -331,26 +331,26 @@ export class KeyLockQueue {
    * A holder that times out has probably lost its coordinator, whose other prepares would each lock the key for another
    * timeout. So the prepares that have waited for it are refused, and live coordinators send theirs again.
    */
-  #mayBeOrphan({ waiter: { isPrepare, lock }, queuedAt }: Entry): boolean {
+  #mayBeOrphan({ waiter: { isPrepare, lock }, queuedAt }: LockQueueEntry): boolean {
     if (!isPrepare || lock === undefined) return false;
     const overdueAt = lock[1].at + lock[1].timeoutMs;
     return this.#options.now() >= overdueAt && queuedAt + stalledMs <= overdueAt;
   }
 
-  #failsOnStall(waiter: Waiter): boolean {
+  #failsOnStall(waiter: LockWaiter): boolean {
     return waiter.failOnStall === true && this.#waitsForStalled(waiter);
   }
 
-  #waitsForStalled({ lock, range }: Waiter): boolean {
+  #waitsForStalled({ lock, range }: LockWaiter): boolean {
     if (lock === undefined) return false;
     return this.#options.now() - lock[1].at >= (range === undefined ? stalledMs : this.scanStalledMs());
   }
 
-  #waitsForStuck({ lock }: Waiter): boolean {
+  #waitsForStuck({ lock }: LockWaiter): boolean {
     return lock !== undefined && this.#options.now() - lock[1].at >= lock[1].timeoutMs + stalledMs;
   }
 
-  #claim(waiter: Waiter): void {
+  #claim(waiter: LockWaiter): void {
     const { names = [], range } = waiter;
     if (this.#waitsForStuck(waiter)) this.#stuckSlots += waiter.slots;
     if (this.#waitsForStalled(waiter)) return;
@@ -359,7 +359,7 @@ export class KeyLockQueue {
   }
 
   /** Names the lock that the waiter is blocked on, or else `name`. */
-  #conflict(waiter: Waiter, name: string): ReplicaOutcome {
+  #conflict(waiter: LockWaiter, name: string): ReplicaOutcome {
     return {
       type: 'conflict',
       partition: this.#options.outcomes.partition,
@@ -369,14 +369,14 @@ export class KeyLockQueue {
   }
 
   /** For a prepare that has left the log. */
-  #remove(waiter: Waiter): void {
+  #remove(waiter: LockWaiter): void {
     const at = this.#entries.findIndex((entry) => entry.waiter === waiter);
     for (const { queue } of this.#entries.splice(at, 1)) this.#queues.leave(queue, waiter);
     waiter.inFlight = false;
   }
 
   /** `entry` is no longer in the list. */
-  #reject({ waiter, queue }: Entry, outcome: ReplicaOutcome): void {
+  #reject({ waiter, queue }: LockQueueEntry, outcome: ReplicaOutcome): void {
     this.#queues.leave(queue, waiter);
     waiter.load?.resume();
     waiter.answer(outcome);
@@ -384,7 +384,7 @@ export class KeyLockQueue {
 }
 
 /** The time that a waiter needs once it resumes. A transaction holds a key for at least two commits. */
-function workMs({ isPrepare, names }: Waiter, holdMs: number): number {
+function workMs({ isPrepare, names }: LockWaiter, holdMs: number): number {
   return holdMs * (isPrepare ? 1.5 : names === undefined ? 0 : 0.5);
 }
 
@@ -392,16 +392,16 @@ function isLocked(outcome: ReplicaOutcome): boolean {
   return outcome.type === 'done' && outcome.result.type === 'locked';
 }
 
-function isHeld(table: ReadonlyTransactionTable, [name, holder]: Lock): boolean {
+function isHeld(table: ReadonlyTransactionTable, [name, holder]: IntentLock): boolean {
   return table.holderOf(name) === holder;
 }
 
-function oldest(locks: readonly Lock[]): Lock | undefined {
+function oldest(locks: readonly IntentLock[]): IntentLock | undefined {
   return locks.reduce((one, other) => (one === undefined || other[1].at < one[1].at ? other : one), locks[0]);
 }
 
-function locksOn(table: ReadonlyTransactionTable, names: readonly string[]): Lock[] {
-  const locks: Lock[] = [];
+function locksOn(table: ReadonlyTransactionTable, names: readonly string[]): IntentLock[] {
+  const locks: IntentLock[] = [];
   for (const name of names) {
     const holder = table.holderOf(name);
     if (holder !== undefined) locks.push([name, holder]);
@@ -409,14 +409,14 @@ function locksOn(table: ReadonlyTransactionTable, names: readonly string[]): Loc
   return locks;
 }
 
-function locksIn(table: ReadonlyTransactionTable, range: NameRange): Lock[] {
+function locksIn(table: ReadonlyTransactionTable, range: LockNameRange): IntentLock[] {
   return [...table.locks()].filter(([name]) => contains(range, name));
 }
 
-function nameRange({ from, to }: KeyBounds): NameRange {
+function nameRange({ from, to }: LockKeyBounds): LockNameRange {
   return { from: lockName(from), to: to && lockName(to) };
 }
 
-function contains({ from, to }: NameRange, name: string): boolean {
+function contains({ from, to }: LockNameRange, name: string): boolean {
   return name >= from && (to === undefined || name < to);
 }

@@ -31,7 +31,7 @@ import type { CatchUp } from '../catch-up/catch-up.ts';
 import { isCommitted, type Outcomes, type ReplicaOutcome } from '../outcomes.ts';
 import type { Waiting } from '../pending.ts';
 import type { PrefetchGate } from '../prefetch-gate.ts';
-import type { Guard } from './conditions.ts';
+import type { AppendGuard } from './conditions.ts';
 import type { KeyLockQueue, LockedWrite, ProposeWrite } from './lock-queue.ts';
 import type { Proposals } from './proposals.ts';
 import type { RangeCondition, RangeGuards } from './range-guards.ts';
@@ -78,7 +78,7 @@ interface PipelinedWrite extends LockedWrite {
   readonly account: Account;
   readonly stages: PassedStages;
   readonly ifUnchanged: RangeCondition | undefined;
-  guard: Guard | undefined;
+  guard: AppendGuard | undefined;
   load: AdmittedWrite | undefined;
   answer: WriteCaller['answer'];
 }

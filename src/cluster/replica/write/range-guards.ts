@@ -23,7 +23,7 @@ import type { WholeRange } from '../lineage.ts';
 import type { Outcomes, ReplicaOutcome } from '../outcomes.ts';
 import type { Waiting } from '../pending.ts';
 import { checkedBytesMax, contains, nameRangeOf, type RangeChecks } from '../read/range-checks.ts';
-import type { Guard } from './conditions.ts';
+import type { AppendGuard } from './conditions.ts';
 
 /** The ranges that must be unchanged for a write to be appended. */
 export type RangeCondition = Pick<UnchangedQuery, 'ranges'> & WholeRange;
@@ -51,7 +51,7 @@ export class RangeGuards {
   }
 
   /** Runs the first check. Then either calls `propose` with the second, or responds to the write. */
-  check(condition: RangeCondition, write: Waiting<ReplicaOutcome>, propose: (guard: Guard) => void): void {
+  check(condition: RangeCondition, write: Waiting<ReplicaOutcome>, propose: (guard: AppendGuard) => void): void {
     const { checks, leads, outcomes, onFailure } = this.#options;
     if (!leads()) return write.answer(outcomes.notLeader());
     const answer = (checked: ReplicaOutcome): void => {
@@ -70,7 +70,7 @@ export class RangeGuards {
     checks.answer({ type: 'unchanged', ...condition }, { deadlineAt: write.deadlineAt, answer });
   }
 
-  #guard(checked: ChangePoint, condition: RangeCondition): Guard {
+  #guard(checked: ChangePoint, condition: RangeCondition): AppendGuard {
     const { clock, onFailure } = this.#options;
     return (logTime) => {
       try {

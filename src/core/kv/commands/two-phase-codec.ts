@@ -74,12 +74,14 @@ export interface Finish {
   readonly branch: Decision['branch'];
 }
 
-type Shares = CommandSpec<TransactionCommand>;
+type ShareCodecSpec = CommandSpec<TransactionCommand>;
 
 const code = 40;
 const steps = ['prepare', 'decide', 'abort', 'finish', 'forget', 'commit', 'fence'] as const;
 
-export function twoPhaseCodec(shares: Shares): Pick<CommandSpec<TwoPhaseCommand>, 'code' | 'bytes' | 'write' | 'read'> {
+export function twoPhaseCodec(
+  shares: ShareCodecSpec,
+): Pick<CommandSpec<TwoPhaseCommand>, 'code' | 'bytes' | 'write' | 'read'> {
   return {
     code,
     bytes(command) {
@@ -110,13 +112,13 @@ export function isPrepare(body: Buffer, at: number): boolean {
   return body[at] === code && steps[body.readUInt8(at + 1)] === 'prepare';
 }
 
-export function encodeTransactionShare(shares: Shares, share: TransactionCommand): Buffer {
+export function encodeTransactionShare(shares: ShareCodecSpec, share: TransactionCommand): Buffer {
   const bytes = Buffer.allocUnsafe(shares.bytes(share));
   writeShare(shares, bytes, 0, share);
   return bytes;
 }
 
-function writeShare(shares: Shares, body: Buffer, at: number, share: TransactionCommand): number {
+function writeShare(shares: ShareCodecSpec, body: Buffer, at: number, share: TransactionCommand): number {
   body[at] = shares.code;
   return shares.write(body, at, share);
 }
@@ -149,7 +151,7 @@ function writeCommit(
   }
 }
 
-function readCommit(shares: Shares, reader: ByteReader): Omit<CommitStep, 'step' | 'id'> {
+function readCommit(shares: ShareCodecSpec, reader: ByteReader): Omit<CommitStep, 'step' | 'id'> {
   const [timeoutMs, readBytesMax] = [reader.u32(), reader.u32()];
   const [participants, holds] = [readParticipants(reader), reader.flag()];
   const readOne = () => ({
@@ -162,12 +164,12 @@ function readCommit(shares: Shares, reader: ByteReader): Omit<CommitStep, 'step'
   return { timeoutMs, readBytesMax, participants, others, positions, share: readShare(shares, reader) };
 }
 
-function readShare(shares: Shares, reader: ByteReader): TransactionCommand {
+function readShare(shares: ShareCodecSpec, reader: ByteReader): TransactionCommand {
   if (reader.u8() !== shares.code) throw new CommandFormatError('a prepare or commit without a transaction');
   return shares.read(reader);
 }
 
-function readStep(shares: Shares, reader: ByteReader): TwoPhaseStep {
+function readStep(shares: ShareCodecSpec, reader: ByteReader): TwoPhaseStep {
   const step = steps[reader.u8()];
   if (step === undefined) throw new CommandFormatError('unknown transaction step');
   if (step === 'forget') return { step, ids: reader.list(() => readTransactionId(reader)) };

@@ -25,9 +25,9 @@ import {
   type TwoPhaseStep,
 } from './two-phase-codec.ts';
 
-type Shares = CommandSpec<TransactionCommand>;
+type ShareCommandSpec = CommandSpec<TransactionCommand>;
 
-export function twoPhaseOf(shares: Shares): CommandSpec<TwoPhaseCommand> {
+export function twoPhaseOf(shares: ShareCommandSpec): CommandSpec<TwoPhaseCommand> {
   return {
     ...twoPhaseCodec(shares),
     keys: (command) => ('share' in command ? shares.keys(command.share) : []),
@@ -42,7 +42,7 @@ export function twoPhaseOf(shares: Shares): CommandSpec<TwoPhaseCommand> {
   };
 }
 
-function prepare(shares: Shares, entry: EntryEffects, command: Prepare): CommandResult {
+function prepare(shares: ShareCommandSpec, entry: EntryEffects, command: Prepare): CommandResult {
   const { request, timeoutMs, share } = command;
   const earlier = request && earlierResult(entry, request);
   if (earlier !== undefined) return earlier;
@@ -72,9 +72,9 @@ function prepare(shares: Shares, entry: EntryEffects, command: Prepare): Command
   return { type: 'prepared', revision, holds, then, otherwise };
 }
 
-type Settlement = Exclude<TwoPhaseStep, Prepare | CommitStep>;
+type SettlementStep = Exclude<TwoPhaseStep, Prepare | CommitStep>;
 
-function settle(shares: Shares, entry: EntryEffects, command: Settlement): CommandResult {
+function settle(shares: ShareCommandSpec, entry: EntryEffects, command: SettlementStep): CommandResult {
   if (command.step === 'forget') return forget(entry, command.ids);
   // Safety: without its intent a transaction cannot commit, even one that only reads. Its locks may have been released.
   const { slot, record } = entry.transactions.find(command.id) ?? {};
@@ -114,7 +114,7 @@ function forget(entry: EntryEffects, ids: readonly TransactionId[]): CommandResu
  * A lease that has ended since the prepare cannot fail the transaction any more. Its cleanup may already be over, so
  * the keys that the branch attaches to it are deleted at once.
  */
-function runBranch(shares: Shares, entry: EntryEffects, intent: Intent, branch: Decision['branch']): void {
+function runBranch(shares: ShareCommandSpec, entry: EntryEffects, intent: Intent, branch: Decision['branch']): void {
   if (branch === 'neither') return;
   const orphans = new Map<string, Uint8Array>();
   const operations = shares.read(new ByteReader(intent.share, 1))[branch].flatMap((operation): Operation[] => {

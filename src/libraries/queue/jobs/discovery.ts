@@ -1,6 +1,6 @@
 /** Finds the queues of a store by the shape of their keys, because there is no register of them. */
 import { folders } from './layout.ts';
-import type { KeyRange, QueueStore } from './port.ts';
+import type { QueueKeyRange, QueueStore } from './port.ts';
 
 export interface FoundQueue {
   /** The prefix of the namespace in which the queue was declared, or `''`. */
@@ -63,7 +63,7 @@ export async function findQueues(store: Pick<QueueStore, 'keys'>, search: Search
 export async function withoutEmptyShards(store: QueueStore, queue: string): Promise<QueueStore> {
   const used = await store.keys({ prefix: `${queue}/`, delimiter, limit: keysPerPage });
   if (used.length === keysPerPage) return store;
-  const isUsed = ({ prefix }: KeyRange): boolean =>
+  const isUsed = ({ prefix }: QueueKeyRange): boolean =>
     used.some((key) => key.startsWith(prefix) || prefix.startsWith(key));
   return {
     ...store,

@@ -5,7 +5,7 @@
  * Both are only hints. A pointer expires, and a job has none if it was stored by version 0.3 or by a producer in another
  * language. `locate` then falls back to a scan.
  */
-import { put, remove, type ShardKeys, type StoredState, type Write } from './layout.ts';
+import { put, remove, type ShardKeys, type StoredState, type QueueWrite } from './layout.ts';
 
 /** How long a pointer outlives the due time. */
 const pointerGraceMs = 7 * 86_400_000;
@@ -26,7 +26,7 @@ export function enterWaiting(
   dueAtMs: number,
   state: Partial<StoredState>,
   nowMs: number = Date.now(),
-): Write[] {
+): QueueWrite[] {
   const wasDue = dueAtMs <= nowMs ? true : undefined;
   const waiting = put(shard.waiting(id, dueAtMs, state.chain !== undefined), { ...state, wasDue });
   if (dueAtOfId(id) === dueAtMs) return [waiting];
@@ -34,7 +34,7 @@ export function enterWaiting(
   return [waiting, put(shard.key('due', id), String(dueAtMs), ttlMs)];
 }
 
-export function leaveWaiting(shard: ShardKeys, job: { id: string; key: string; dueAtMs: number }): Write[] {
+export function leaveWaiting(shard: ShardKeys, job: { id: string; key: string; dueAtMs: number }): QueueWrite[] {
   const { id, key, dueAtMs } = job;
   return dueAtOfId(id) === dueAtMs ? [remove(key)] : [remove(key), remove(shard.key('due', id))];
 }

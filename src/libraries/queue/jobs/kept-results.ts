@@ -9,7 +9,7 @@
  */
 import { maybeJson } from '../../common/json.ts';
 import type { ShardKeys } from './layout.ts';
-import type { Reader } from './port.ts';
+import type { QueueReader } from './port.ts';
 import type { JobInfo } from './records.ts';
 
 /** The value of a completed job's key. It has `error` instead of `result` if the result could not be kept. */
@@ -25,7 +25,7 @@ export interface StoredResult {
 
 /** While the result is pending, the job is shown as active. `listedText` saves the first read. */
 export async function readResult(
-  store: Reader,
+  store: QueueReader,
   shard: ShardKeys,
   id: string,
   listedText?: string,

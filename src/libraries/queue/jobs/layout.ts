@@ -12,12 +12,12 @@ import { asJson, isObject, maybeJson } from '../../common/json.ts';
 import type { ErrorDetails } from './records.ts';
 
 /** A job's key, and its place in the line of that key's jobs. */
-export interface Place {
+export interface KeyedJobPosition {
   readonly key: string;
   readonly place: number;
 }
 
-export type Chain = Place | { readonly schedule: string };
+export type Chain = KeyedJobPosition | { readonly schedule: string };
 
 /** The value of a job's state key. Any field may be absent. */
 export interface StoredState {
@@ -41,7 +41,7 @@ export interface StoredState {
   readonly failedAt?: string | undefined;
 }
 
-export interface Put {
+export interface QueuePut {
   readonly op: 'put';
   readonly key: string;
   readonly value: string;
@@ -49,7 +49,7 @@ export interface Put {
   readonly ttl?: string;
 }
 
-export type Write = Put | { readonly op: 'delete'; readonly key: string };
+export type QueueWrite = QueuePut | { readonly op: 'delete'; readonly key: string };
 
 /** The folders that have a part for each shard. Those that start with "w" are watched. */
 export const folders = [
@@ -147,7 +147,7 @@ export function dueAtOfKey(key: string): number {
   return Number(/\}\/(\d{16})\/(?:chained\/)?[^/]+$/.exec(key)?.[1]);
 }
 
-export function isPlace(chain: Chain | undefined): chain is Place {
+export function isPlace(chain: Chain | undefined): chain is KeyedJobPosition {
   return chain !== undefined && 'key' in chain;
 }
 
@@ -163,13 +163,13 @@ export function stateOf(text: string): StoredState {
 }
 
 /** A string is taken for JSON text. */
-export function put(key: string, value: object | string, ttlMs?: number): Put {
+export function put(key: string, value: object | string, ttlMs?: number): QueuePut {
   const text = typeof value === 'string' ? value : JSON.stringify(value);
   const write = { op: 'put', key, value: text, ...asJson } as const;
   return ttlMs === undefined ? write : { ...write, ttl: `${Math.min(ttlMs, ttlMsMax)}ms` };
 }
 
-export function remove(key: string): Write {
+export function remove(key: string): QueueWrite {
   return { op: 'delete', key };
 }
 

@@ -8,8 +8,8 @@
  */
 import { maybeJson } from '../../common/json.ts';
 import { enterWaiting } from './due-hints.ts';
-import { put, remove, sortable, stateOf, type Place, type QueueKeys } from './layout.ts';
-import { nowOf, write, type QueueTx, type Reader } from './port.ts';
+import { put, remove, sortable, stateOf, type KeyedJobPosition, type QueueKeys } from './layout.ts';
+import { nowOf, write, type QueueTx, type QueueReader } from './port.ts';
 
 export async function joinLine(
   tx: QueueTx,
@@ -28,12 +28,17 @@ export async function joinLine(
 }
 
 /** Removes a blocked job from its line. It only deletes, and so works on a full disk. */
-export function leaveLine(tx: QueueTx, keys: QueueKeys, place: Place): void {
+export function leaveLine(tx: QueueTx, keys: QueueKeys, place: KeyedJobPosition): void {
   tx.delete(placeKey(keys, place));
 }
 
 /** Removes the first job from its line, and unblocks the next. */
-export async function advanceLine(tx: QueueTx, keys: QueueKeys, first: Place, store: Reader): Promise<void> {
+export async function advanceLine(
+  tx: QueueTx,
+  keys: QueueKeys,
+  first: KeyedJobPosition,
+  store: QueueReader,
+): Promise<void> {
   leaveLine(tx, keys, first);
   const place = await placeAfter(tx, keys, first, store);
   if (place === undefined) return tx.delete(tailKey(keys, first.key));
@@ -54,8 +59,8 @@ export async function advanceLine(tx: QueueTx, keys: QueueKeys, first: Place, st
 async function placeAfter(
   tx: QueueTx,
   keys: QueueKeys,
-  { key, place }: Place,
-  store: Reader,
+  { key, place }: KeyedJobPosition,
+  store: QueueReader,
 ): Promise<number | undefined> {
   const next = { key, place: place + 1 };
   const [nextId, storedLast] = await Promise.all([tx.get(placeKey(keys, next)), lastPlace(store, keys, key)]);
@@ -67,7 +72,7 @@ async function placeAfter(
   return hasGrown ? firstPlaceFrom(tx, keys, next) : undefined;
 }
 
-async function firstPlaceFrom(tx: QueueTx, keys: QueueKeys, from: Place): Promise<number | undefined> {
+async function firstPlaceFrom(tx: QueueTx, keys: QueueKeys, from: KeyedJobPosition): Promise<number | undefined> {
   const prefix = `${tailKey(keys, from.key)}/`;
   const start = placeKey(keys, from);
   for await (const { keyText } of tx.scan({ prefix, start, limit: 1 })) return Number(keyText.slice(prefix.length));
@@ -75,7 +80,7 @@ async function firstPlaceFrom(tx: QueueTx, keys: QueueKeys, from: Place): Promis
 }
 
 /** 0 if the line is empty. */
-async function lastPlace(reader: Reader, keys: QueueKeys, key: string): Promise<number> {
+async function lastPlace(reader: QueueReader, keys: QueueKeys, key: string): Promise<number> {
   return Number((await reader.get(tailKey(keys, key)))?.text() ?? 0);
 }
 
@@ -83,6 +88,6 @@ function tailKey(keys: QueueKeys, key: string): string {
   return keys.shardOf(key).key('lines', key);
 }
 
-function placeKey(keys: QueueKeys, { key, place }: Place): string {
+function placeKey(keys: QueueKeys, { key, place }: KeyedJobPosition): string {
   return `${tailKey(keys, key)}/${sortable(place)}`;
 }

@@ -1,11 +1,11 @@
 /** Lists the keys of the jobs in one state, a page at a time. */
 import { invalidArgument } from '../../../client/flotilla-error.ts';
 import type { QueueKeys } from './layout.ts';
-import { nowOf, type KeyRange, type QueueStore, type StoredEntry } from './port.ts';
+import { nowOf, type QueueKeyRange, type QueueStore, type StoredEntry } from './port.ts';
 import type { JobState } from './records.ts';
 
 /** Ranges that are merged by the part of each key after its range's prefix. */
-export type Section = readonly KeyRange[];
+export type Section = readonly QueueKeyRange[];
 
 export interface ListRequest {
   readonly state: JobState;

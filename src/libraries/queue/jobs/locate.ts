@@ -10,7 +10,7 @@ import {
   type ShardKeys,
   type StoredState,
 } from './layout.ts';
-import type { QueueStore, Reader, StoredEntry, StoredValue } from './port.ts';
+import type { QueueStore, QueueReader, StoredEntry, StoredValue } from './port.ts';
 
 export type StateFolder = 'blocked' | 'waiting' | 'active' | 'dead';
 
@@ -39,7 +39,7 @@ const keysPerPage = 10_000;
  */
 export async function locate(
   store: QueueStore,
-  reader: Reader,
+  reader: QueueReader,
   keys: QueueKeys,
   id: string,
 ): Promise<StoredJob | undefined> {
@@ -80,7 +80,7 @@ export function jobsIn(keys: QueueKeys, entries: readonly StoredEntry[]): Locate
 
 /** Reads listed state keys again, and omits those that are gone. */
 export async function readJobs(
-  reader: Reader,
+  reader: QueueReader,
   keys: QueueKeys,
   listed: readonly { readonly key: string }[],
 ): Promise<Located[]> {
@@ -104,7 +104,11 @@ function likelyKeys(shard: ShardKeys, id: string, dueTimes: readonly number[]): 
 }
 
 /** A job that moves between the reads is missed too, and a scan would be wasted on it. */
-async function checkUnchanged(store: Reader, id: string, seen: ReadonlyMap<string, string | undefined>): Promise<void> {
+async function checkUnchanged(
+  store: QueueReader,
+  id: string,
+  seen: ReadonlyMap<string, string | undefined>,
+): Promise<void> {
   const changes = await Promise.all([...seen].map(async ([key, etag]) => (await store.get(key))?.etag !== etag));
   if (!changes.includes(true)) return;
   const detail = `Job ${id} changed its state while it was being read. Try again.`;

@@ -10,13 +10,13 @@ import { isPlace, put, type Chain, type QueueKeys } from './layout.ts';
 import { nowOf, write, type QueueTx } from './port.ts';
 import { nextTime, type Timing } from './timing.ts';
 
-export interface Definition {
+export interface ScheduleDefinition {
   readonly timing: Timing;
   /** The JSON text of each job's data. */
   readonly data: string;
 }
 
-export interface StoredSchedule extends Definition {
+export interface StoredSchedule extends ScheduleDefinition {
   /** The id and the time of its job. */
   readonly jobId: string;
   readonly dueAtMs: number;

@@ -1,13 +1,18 @@
 /** Stores and removes schedules. `occurrences.ts` keeps them going. */
 import { put, dueAtOfKey, type QueueKeys } from './layout.ts';
 import { locate, type Located } from './locate.ts';
-import { addOccurrence, readSchedule, type Definition, type StoredSchedule } from './occurrences.ts';
+import { addOccurrence, readSchedule, type ScheduleDefinition, type StoredSchedule } from './occurrences.ts';
 import { nowOf, write, type QueueStore, type QueueTx } from './port.ts';
 import { nextTime } from './timing.ts';
 import { writesToRemove } from './transitions.ts';
 
 /** A new definition replaces an occurrence that is not due yet. One that is due or has started is left to end. */
-export function setSchedule(store: QueueStore, keys: QueueKeys, name: string, definition: Definition): Promise<void> {
+export function setSchedule(
+  store: QueueStore,
+  keys: QueueKeys,
+  name: string,
+  definition: ScheduleDefinition,
+): Promise<void> {
   const { timing, data } = definition;
   return store.transaction(async (tx) => {
     const stored = await readSchedule(tx, keys, name);

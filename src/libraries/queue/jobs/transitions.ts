@@ -1,10 +1,10 @@
 /** Adds, removes and retries a job within a transaction. */
 import { enterWaiting, leaveWaiting } from './due-hints.ts';
-import { dueAtOfKey, put, remove, type Chain, type QueueKeys, type ShardKeys, type Write } from './layout.ts';
+import { dueAtOfKey, put, remove, type Chain, type QueueKeys, type ShardKeys, type QueueWrite } from './layout.ts';
 import { advanceLine, joinLine, leaveLine } from './lines.ts';
 import { locate, locatedAt, type Located } from './locate.ts';
 import { advanceSchedule } from './occurrences.ts';
-import { nowOf, write, type QueueStore, type QueueTx, type Reader } from './port.ts';
+import { nowOf, write, type QueueStore, type QueueTx, type QueueReader } from './port.ts';
 
 export interface NewJob {
   readonly shard: ShardKeys;
@@ -27,7 +27,7 @@ export async function addJob(tx: QueueTx, keys: QueueKeys, job: NewJob): Promise
 }
 
 /** For a job without a key, these are all. */
-export function writesToAdd({ shard, id, text, dueAtMs, key, isNamed }: NewJob): Write[] {
+export function writesToAdd({ shard, id, text, dueAtMs, key, isNamed }: NewJob): QueueWrite[] {
   return [
     put(shard.key('jobs', id), text),
     ...(key === undefined ? enterWaiting(shard, id, dueAtMs, {}) : []),
@@ -58,11 +58,11 @@ export async function removeJob(tx: QueueTx, keys: QueueKeys, job: Located): Pro
 }
 
 /** They leave the job's chain as it is. */
-export function writesToRemove(job: Located): Write[] {
+export function writesToRemove(job: Located): QueueWrite[] {
   return [remove(job.shard.key('jobs', job.id)), ...leaveState(job)];
 }
 
-export function leaveState({ shard, id, folder, key, state }: Located): Write[] {
+export function leaveState({ shard, id, folder, key, state }: Located): QueueWrite[] {
   if (folder === 'waiting') return leaveWaiting(shard, { id, key, dueAtMs: dueAtOfKey(key) });
   if (folder !== 'active') return [remove(key)];
   // Workers do not watch the active keys.
@@ -78,7 +78,7 @@ export function advanceChain(
   keys: QueueKeys,
   id: string,
   chain: Chain,
-  store: Reader = tx,
+  store: QueueReader = tx,
 ): Promise<void> {
   return 'key' in chain ? advanceLine(tx, keys, chain, store) : advanceSchedule(tx, keys, chain.schedule, id);
 }

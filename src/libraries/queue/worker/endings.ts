@@ -13,7 +13,7 @@ import { refusal } from '../../common/errors.ts';
 import { inOrder } from '../../common/in-order.ts';
 import { enterWaiting } from '../jobs/due-hints.ts';
 import { storedResultOf, type StoredResult } from '../jobs/kept-results.ts';
-import { put, remove, type ShardKeys, type StoredState, type Write } from '../jobs/layout.ts';
+import { put, remove, type ShardKeys, type StoredState, type QueueWrite } from '../jobs/layout.ts';
 import { isUnscheduled } from '../jobs/occurrences.ts';
 import { write } from '../jobs/port.ts';
 import { advanceChain } from '../jobs/transitions.ts';
@@ -40,7 +40,7 @@ export type Ending =
 export interface Completion {
   readonly type: 'complete';
   /** Stores the job's result. */
-  readonly kept?: Write;
+  readonly kept?: QueueWrite;
   /** Why the result cannot be kept. It is reported once the completion is stored. */
   readonly problem?: Error;
 }
@@ -121,7 +121,11 @@ export function completion(work: Work, { shard, id, state }: Claim, result: unkn
 }
 
 /** Makes the claim's pending result final, or stores `replacement` in its place. See `kept-results.ts` for the rules. */
-export function settleResult(work: Work, { shard, id, state }: Claim, replacement: Write | undefined): Promise<void> {
+export function settleResult(
+  work: Work,
+  { shard, id, state }: Claim,
+  replacement: QueueWrite | undefined,
+): Promise<void> {
   const key = shard.key('results', id);
   return work.store.transaction(async (tx) => {
     const [pending, registration] = await tx.getMany([key, shard.key('workers', String(state.worker))]);
@@ -147,7 +151,7 @@ export function defaultBackoff(attempt: number): number {
   return Math.min(2 ** (attempt - 1), backoffSecondsMax) * (0.5 + Math.random() / 2);
 }
 
-function writesOf({ shard, id, key }: Claim, ending: Ending): Write[] {
+function writesOf({ shard, id, key }: Claim, ending: Ending): QueueWrite[] {
   switch (ending.type) {
     case 'complete':
       return [remove(key), remove(shard.key('jobs', id)), ...(ending.kept === undefined ? [] : [ending.kept])];

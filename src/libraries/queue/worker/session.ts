@@ -6,7 +6,7 @@ import { shardOfKey } from '../jobs/layout.ts';
 import { workerLimits } from './limits.ts';
 import { Shard, type ShardOwner, type QueueListing } from './shard.ts';
 
-export class Session {
+export class WorkerSession {
   readonly lease: Lease;
   readonly shards: readonly Shard[];
   readonly #owner: ShardOwner;

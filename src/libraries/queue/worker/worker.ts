@@ -8,7 +8,7 @@ import type { Candidate } from './backlog.ts';
 import { Chooser } from './chooser.ts';
 import { workerLimits } from './limits.ts';
 import { persistence } from './persist.ts';
-import { Session } from './session.ts';
+import { WorkerSession } from './session.ts';
 import type { Shard, ShardOwner } from './shard.ts';
 import { WorkerSlots } from './slots.ts';
 import { Stalls } from './stalls.ts';
@@ -28,7 +28,7 @@ export class QueueWorker {
   /** Handlers run in the async context that started the worker, even if another worker wakes it. */
   readonly #context = new AsyncResource('FlotillaWorker');
   readonly #finished: Promise<void>;
-  #session: Session | undefined;
+  #session: WorkerSession | undefined;
   #isWoken = false;
   #dueTimer: NodeJS.Timeout | undefined;
 
@@ -69,7 +69,7 @@ export class QueueWorker {
     const lease = stopping.aborted ? undefined : await persist(() => work.store.lease({ ttl: `${work.ttlMs}ms` }));
     if (lease === undefined) return endStart();
     lease.signal.addEventListener('abort', () => this.#onLeaseEnded(lease));
-    this.#session = new Session(this.#parts, lease, endStart);
+    this.#session = new WorkerSession(this.#parts, lease, endStart);
     // The lease outlasts the running jobs, or other workers would take them.
     await Promise.race([this.#session.follow(), drained]);
     endStart();

@@ -12,14 +12,14 @@ import { checkJsonLimits } from './json-limits.ts';
 import { validatorOf } from './validators.ts';
 import type { RequestMemory } from '../../service/memory-budget.ts';
 
-export type JsonResult<T> = { readonly type: 'json'; readonly value: T } | { readonly type: 'aborted' } | Failure;
+export type JsonBodyResult<T> = { readonly type: 'json'; readonly value: T } | { readonly type: 'aborted' } | Failure;
 
 export async function readJson<Name extends keyof RequestBodies>(
   exchange: Exchange,
   name: Name,
   limits: Pick<Config['limits'], 'jsonBytesMax'>,
   memory: RequestMemory,
-): Promise<JsonResult<RequestBodies[Name]>> {
+): Promise<JsonBodyResult<RequestBodies[Name]>> {
   const body = await readJsonBytes(exchange, limits, memory);
   return body.type === 'body' ? parseJson(name, body.bytes) : body;
 }

@@ -4,44 +4,46 @@ import type { Config } from '../../../config/config.ts';
 import { failure, isFailure, type Failure } from '../failure.ts';
 import { parseQuery, parseSwitch } from './key-options.ts';
 
-type Limits = Config['limits'];
+type QueryLimits = Config['limits'];
 
-export interface Parameter<Result> {
+export interface QueryParameter<Result> {
   /** It may also be sent as `NAMEBase64`. */
   readonly hasBase64?: true;
-  readonly parse: (values: ReadonlyMap<string, string>, name: string, limits: Limits) => Result;
+  readonly parse: (values: ReadonlyMap<string, string>, name: string, limits: QueryLimits) => Result;
 }
 
-export type QueryTable = Readonly<Record<string, Parameter<unknown>>>;
+export type QueryTable = Readonly<Record<string, QueryParameter<unknown>>>;
 
 export type Query<Table extends QueryTable> = {
   readonly [Name in keyof Table]: Exclude<ReturnType<Table[Name]['parse']>, Failure>;
 };
 
 /** A parameter with its own parser, which gets undefined if it is absent, and may return a `Failure`. */
-export function parameter<Result>(parse: (sent: string | undefined, limits: Limits) => Result): Parameter<Result> {
+export function parameter<Result>(
+  parse: (sent: string | undefined, limits: QueryLimits) => Result,
+): QueryParameter<Result> {
   return { parse: (values, name, limits) => parse(values.get(name), limits) };
 }
 
 export const text = parameter((sent) => sent);
 
 /** False if absent. */
-export const flag: Parameter<boolean | Failure> = { parse: parseSwitch };
+export const flag: QueryParameter<boolean | Failure> = { parse: parseSwitch };
 
 /** Undefined if absent. */
-export const optionalFlag: Parameter<boolean | undefined | Failure> = {
+export const optionalFlag: QueryParameter<boolean | undefined | Failure> = {
   parse: (values, name) => (values.has(name) ? parseSwitch(values, name) : undefined),
 };
 
 /** A key or a part of one, as text or as base64. */
-export const bytes: Parameter<Buffer | undefined | Failure> = {
+export const bytes: QueryParameter<Buffer | undefined | Failure> = {
   hasBase64: true,
   parse: (values, name, { keyBytesMax }) =>
     parseBytes(name, { text: values.get(name), base64: values.get(`${name}Base64`) }, keyBytesMax),
 };
 
 /** From 1 to `max`. */
-export function wholeNumber(max: number): Parameter<number | undefined | Failure> {
+export function wholeNumber(max: number): QueryParameter<number | undefined | Failure> {
   return {
     parse(values, name) {
       const sent = values.get(name);
@@ -53,7 +55,7 @@ export function wholeNumber(max: number): Parameter<number | undefined | Failure
 }
 
 /** A duration, in ms. */
-export function period({ msDefault, msMax }: Record<'msDefault' | 'msMax', number>): Parameter<number | Failure> {
+export function period({ msDefault, msMax }: Record<'msDefault' | 'msMax', number>): QueryParameter<number | Failure> {
   return {
     parse(values, name) {
       const sent = values.get(name);
@@ -73,7 +75,7 @@ export function namesOf(table: QueryTable): string[] {
 /** Returns a parser of raw queries. It reports the first fault, in the order of the table. */
 export function queryParser<Table extends QueryTable>(
   table: Table,
-): (query: string, limits: Limits) => Query<Table> | Failure {
+): (query: string, limits: QueryLimits) => Query<Table> | Failure {
   const [known, parameters] = [namesOf(table), Object.entries(table)];
   return (query, limits) => {
     const sent = parseQuery(query, known);

@@ -2,7 +2,7 @@
 import { prefixEnd } from '../../../base/bytes.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
 import { bytes, flag, parameter, text, type Query } from './query.ts';
-import type { Page } from '../../service/scan/page.ts';
+import type { DeliveredPage } from '../../service/scan/page.ts';
 import type { ScanQuery } from '../../service/scan/merge.ts';
 import { checkScanLimit } from '../../service/limits.ts';
 import { formatPageCursor, formatScanCursor, resumeScan, startAfter } from '../../service/scan/cursor.ts';
@@ -15,7 +15,7 @@ export interface ScanCall {
   readonly snapshot: boolean;
   readonly cursorAfter: (key: Uint8Array) => string;
   /** Undefined after the last page. */
-  readonly cursorAfterPage: (page: Page) => string | undefined;
+  readonly cursorAfterPage: (page: DeliveredPage) => string | undefined;
 }
 
 /** The parameters of `boundsOf`. */

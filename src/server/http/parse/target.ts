@@ -1,5 +1,5 @@
 /** Splits the request target without normalizing or decoding it, because a key is the exact bytes after its prefix. */
-export interface Target {
+export interface RequestTarget {
   /** From the first slash up to the question mark. */
   readonly path: string;
   /** After the question mark; empty when there is none. */
@@ -7,7 +7,7 @@ export interface Target {
 }
 
 /** Also takes the absolute form, `http://host/path`, that proxies send (RFC 9112, section 3.2.2). */
-export function splitTarget(url: string): Target {
+export function splitTarget(url: string): RequestTarget {
   const origin = originForm(url);
   const questionMark = origin.indexOf('?');
   if (questionMark === -1) return { path: origin, query: '' };

@@ -6,7 +6,7 @@ import type { RequestBodies } from '../../../api/schemas.ts';
 import { explainDuration, parseTtl, parseWait, ttlHelp } from '../../../api/ttl.ts';
 import { asBuffer } from '../../../base/bytes.ts';
 import { redactTokens } from '../../../api/tokens.ts';
-import type { Grants, Role, RoleCondition, Token } from '../../service/auth/auth-service.ts';
+import type { Grants, AuthRole, RoleCondition, AuthToken } from '../../service/auth/auth-service.ts';
 import { isRefusal, type Refusal } from '../../service/refusal.ts';
 import { failure, isFailure, type Failure } from '../failure.ts';
 import { flag } from '../parse/query.ts';
@@ -159,23 +159,23 @@ function grantsInJson({ read, write }: Grants): GrantsBody {
   };
 }
 
-function withSecret(token: (Token & { readonly secret: string }) | Refusal, status: number): Reply {
+function withSecret(token: (AuthToken & { readonly secret: string }) | Refusal, status: number): Reply {
   return isRefusal(token) ? token : json('createdToken', { ...tokenInJson(token), token: token.secret }, { status });
 }
 
-function limited(token: (Token & { readonly enforced: boolean }) | Refusal): Reply {
+function limited(token: (AuthToken & { readonly enforced: boolean }) | Refusal): Reply {
   return isRefusal(token) ? token : json('limitedToken', { ...tokenWithRate(token), enforced: token.enforced });
 }
 
-function roleInJson(role: Role): RoleBody {
+function roleInJson(role: AuthRole): RoleBody {
   return { name: role.name, builtIn: role.builtIn, ...grantsInJson(role), ...(role.rate && { rate: role.rate }) };
 }
 
-function tokenWithRate(token: Token): TokenBody {
+function tokenWithRate(token: AuthToken): TokenBody {
   return { ...tokenInJson(token), ...(token.rate && { rate: token.rate }) };
 }
 
-function tokenInJson({ id, name, roles, createdAt, expiresAt, rotation }: Token): Omit<TokenBody, 'rate'> {
+function tokenInJson({ id, name, roles, createdAt, expiresAt, rotation }: AuthToken): Omit<TokenBody, 'rate'> {
   const iso = (wallMs: number): string => new Date(wallMs).toISOString();
   return {
     ...{ id, name, roles, createdAt: iso(createdAt) },

@@ -1,6 +1,6 @@
 /** The declaration of a route, which `endpoint.ts` builds. Single-key requests use `handlers.ts` instead. */
 import type { RequestBodies } from '../../../api/schemas.ts';
-import type { Operation } from '../../metrics/ports.ts';
+import type { OperationLabel } from '../../metrics/ports.ts';
 import type { Exchange } from '../server/exchange.ts';
 import type { HttpContext } from '../http-context.ts';
 import type { QueryTable } from '../parse/query.ts';
@@ -13,7 +13,7 @@ export interface Route {
   /** The required role, or a function that derives it from the method. For keys it is `token`: the service checks them. */
   readonly access: Permission | 'public' | ((method: string) => Permission);
   /** The label for metrics and logs, or a function that derives it from the method. */
-  readonly operation: Operation | ((method: string) => Operation);
+  readonly operation: OperationLabel | ((method: string) => OperationLabel);
   /** Any other method gets 405. */
   readonly methods: readonly string[];
   /** By method, for the test against the OpenAPI document. The routes of the hot path parse their own input. */

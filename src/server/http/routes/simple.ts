@@ -101,14 +101,14 @@ export const simpleRoutes = [
   route('/delete', 'token', 'delete', { DELETE: deleteByQuery }),
 ];
 
-interface Entry {
+interface SimplePut {
   readonly key: Buffer;
   readonly value: Buffer;
   readonly contentType: string;
   readonly ttl: string | undefined;
 }
 
-async function set(request: Request, { key, value, contentType, ttl }: Entry): Promise<Reply> {
+async function set(request: Request, { key, value, contentType, ttl }: SimplePut): Promise<Reply> {
   const call = callFor(request, key);
   if (isFailure(call)) return call;
   const tooLarge = checkValue(value, request.config.limits.valueBytesMax);

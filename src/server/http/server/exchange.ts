@@ -6,7 +6,7 @@ import { errorTable, problem, problemContentType, type ErrorCode } from '../../.
 import { assert } from '../../../base/assert.ts';
 import type { Account } from '../../../cluster/scheduler/account.ts';
 import type { TakeSchedulerTurn } from '../../../cluster/scheduler/request-queue.ts';
-import type { Operation } from '../../metrics/ports.ts';
+import type { OperationLabel } from '../../metrics/ports.ts';
 import type { Principal } from '../../service/access.ts';
 import type { Diagnosis } from '../../service/diagnosis/diagnosis.ts';
 import type { RequestUsage } from '../../service/diagnosis/request-usage.ts';
@@ -61,7 +61,7 @@ export class Exchange {
   entered = false;
   detached = false;
   /** For metrics and logs. */
-  operation: Operation = 'none';
+  operation: OperationLabel = 'none';
   /** When its headers arrived, in monotonic ms, plus any time that it asked to wait. Its duration counts from here. */
   startedAt = performance.now();
   /** How long it waited in the scheduler before it started. */

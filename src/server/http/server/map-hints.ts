@@ -3,11 +3,11 @@
  * outdated map. Other responses do not, so they carry the number of partitions, which only grows, and on request the
  * leader of one partition.
  */
-import type { Operation } from '../../metrics/ports.ts';
+import type { OperationLabel } from '../../metrics/ports.ts';
 import type { HttpContext } from '../http-context.ts';
 import type { Exchange } from './exchange.ts';
 
-const operations = new Set<Operation>([
+const operations = new Set<OperationLabel>([
   'batch',
   'batches',
   'txn',

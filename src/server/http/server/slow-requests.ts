@@ -3,7 +3,7 @@
  * suppressed lines is logged when that second ends.
  */
 import type { Logger } from '../../../base/logger.ts';
-import type { Operation, RequestOutcome } from '../../metrics/ports.ts';
+import type { OperationLabel, RequestOutcome } from '../../metrics/ports.ts';
 
 /** How a log line names the sender of a request. */
 export type LoggedCaller = Readonly<Record<'tokenId' | 'tokenName' | 'address' | 'client', string | undefined>>;
@@ -11,7 +11,7 @@ export type LoggedCaller = Readonly<Record<'tokenId' | 'tokenName' | 'address' |
 export interface SlowRequest extends LoggedCaller {
   readonly requestId: string;
   readonly method: string | undefined;
-  readonly operation: Operation;
+  readonly operation: OperationLabel;
   readonly outcome: RequestOutcome;
   /** Undefined if the client disconnected before the response. */
   readonly status: number | undefined;

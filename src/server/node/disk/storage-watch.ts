@@ -30,14 +30,14 @@ const operations = {
   state: { msMax: 30_000, name: 'a write to the state' },
 } as const;
 
-type Operation = keyof typeof operations;
+type DiskOperation = keyof typeof operations;
 
 export class StorageWatch {
   readonly #options: StorageWatchOptions;
   /** Counts periods instead of reading the clock, so that a paused process does not look like a stalled disk. */
   #periods = 0;
   /** The period in which each operation began. At most one of each kind is in flight. */
-  readonly #begunIn: Record<Operation, number | undefined> = { log: undefined, check: undefined, state: undefined };
+  readonly #begunIn: Record<DiskOperation, number | undefined> = { log: undefined, check: undefined, state: undefined };
   #cancel: (() => void) | undefined;
 
   constructor(options: StorageWatchOptions) {
@@ -69,18 +69,18 @@ export class StorageWatch {
     this.#cancel = undefined;
   }
 
-  begun(operation: Operation): void {
+  begun(operation: DiskOperation): void {
     this.#begunIn[operation] = this.#periods;
   }
 
-  ended(operation: Operation): void {
+  ended(operation: DiskOperation): void {
     this.#begunIn[operation] = undefined;
   }
 
   /** Undefined while the disk responds. */
   stall(): DiskStall | undefined {
     for (const [operation, { msMax, name }] of Object.entries(operations)) {
-      const stalledMs = (this.#periods - (this.#begunIn[operation as Operation] ?? this.#periods)) * periodMs;
+      const stalledMs = (this.#periods - (this.#begunIn[operation as DiskOperation] ?? this.#periods)) * periodMs;
       if (stalledMs <= msMax) continue;
       const reason = `the disk of ${this.#options.dataDir} is not responding: ${name} has taken over ${msMax / 1000} s`;
       return { stalledMs, reason };

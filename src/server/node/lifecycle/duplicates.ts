@@ -15,7 +15,7 @@
 import * as v from 'valibot';
 import { hostAndPort } from '../../../base/addresses.ts';
 import { peerAddressSchema } from '../../../cluster/addresses/announcements.ts';
-import { dialList, returningInitialMembers, type DialTarget } from '../../../cluster/addresses/dial-list.ts';
+import { dialList, returningInitialMembers, type DialListEntry } from '../../../cluster/addresses/dial-list.ts';
 import type { LiveMap } from '../../../cluster/map/live-map.ts';
 import { mayReturn } from '../../../cluster/map/records.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
@@ -83,7 +83,7 @@ export class Duplicates {
     this.#introducingTo.delete(nodeId);
   }
 
-  async #verify(target: DialTarget): Promise<void> {
+  async #verify(target: DialListEntry): Promise<void> {
     const { identity, map, onDuplicate } = this.#ports;
     if (onDuplicate === undefined || this.#isVerifying) return;
     this.#isVerifying = true;
@@ -109,7 +109,7 @@ export class Duplicates {
 
   /** Resolves with undefined after any failure. The next refused handshake starts another attempt. */
   async #call<Request, Response>(
-    target: DialTarget,
+    target: DialListEntry,
     rpc: Rpc<Request, Response>,
     request: Request,
   ): Promise<Response | undefined> {

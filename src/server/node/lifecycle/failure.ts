@@ -1,7 +1,7 @@
 /** Keeps the first failure of a node. Later ones are its consequences. */
 import { asError } from '../../../base/errors.ts';
 
-export interface Failure {
+export interface FailureSignal {
   readonly failed: Promise<Error>;
   readonly report: (error: unknown) => void;
   /** Calls `listener` synchronously with the first failure, or at once if there has been one. */
@@ -9,7 +9,7 @@ export interface Failure {
 }
 
 /** `explain` may replace the reported error with its cause. */
-export function createFailure(explain = (error: Error): Error => error): Failure {
+export function createFailure(explain = (error: Error): Error => error): FailureSignal {
   let first: Error | undefined;
   let listener: (error: Error) => void = () => undefined;
   const { promise: failed, resolve } = Promise.withResolvers<Error>();

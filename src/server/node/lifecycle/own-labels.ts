@@ -8,7 +8,12 @@
 import { isDeepStrictEqual } from 'node:util';
 import { trimmedLabels } from '../../../topology/labels.ts';
 import type { Logger } from '../../../base/logger.ts';
-import { editedLabels, filterLabels, labelsSettleMs, type Labels } from '../../../cluster/addresses/label-edits.ts';
+import {
+  editedLabels,
+  filterLabels,
+  labelsSettleMs,
+  type DescriptorLabels,
+} from '../../../cluster/addresses/label-edits.ts';
 import type { LiveMap } from '../../../cluster/map/live-map.ts';
 import type { Config } from '../../../config/config.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
@@ -38,7 +43,7 @@ export function reviewLabels(input: OwnLabelsInput): StoredLabels {
   return next;
 }
 
-function nextLabels({ config, setsLabels, isNew, stored }: OwnLabelsInput, recorded: Labels): StoredLabels {
+function nextLabels({ config, setsLabels, isNew, stored }: OwnLabelsInput, recorded: DescriptorLabels): StoredLabels {
   const { labels: configured, applyLabels } = config;
   // A new member's own setting overrides `bootstrap.nodes` and `flotilla node add`, as a later change of it would.
   if (isNew || stored === undefined) return { configured, edits: isNew || applyLabels ? configured : {} };
@@ -51,7 +56,11 @@ function nextLabels({ config, setsLabels, isNew, stored }: OwnLabelsInput, recor
   return { configured, edits: { ...stored.edits, ...removals, ...configured } };
 }
 
-function logDifferences({ config, setsLabels, logger }: OwnLabelsInput, recorded: Labels, next: StoredLabels): void {
+function logDifferences(
+  { config, setsLabels, logger }: OwnLabelsInput,
+  recorded: DescriptorLabels,
+  next: StoredLabels,
+): void {
   const edited = editedLabels(recorded, next.edits);
   if (edited !== undefined) {
     logger.info(

@@ -5,7 +5,7 @@
  * Safety: a removed node receives only a hello and the notice with which a member would refuse it.
  */
 import { hostAndPort } from '../../../base/addresses.ts';
-import type { DialTarget } from '../../../cluster/addresses/dial-list.ts';
+import type { DialListEntry } from '../../../cluster/addresses/dial-list.ts';
 import type { LiveMap } from '../../../cluster/map/live-map.ts';
 import { memberNodes } from '../../../cluster/map/partition-map.ts';
 import { mayReturn } from '../../../cluster/map/records.ts';
@@ -15,7 +15,7 @@ export interface RemovalNoticesPorts {
   readonly map: LiveMap;
   readonly isUp: (nodeId: NodeId) => boolean;
   /** See `TcpTransport.dismiss`. */
-  readonly dismiss: (target: DialTarget) => void;
+  readonly dismiss: (target: DialListEntry) => void;
 }
 
 /** With the default `placement.mapPollMs`, a round starts every 30 s. */
@@ -25,7 +25,7 @@ const nodesPerRoundMax = 8;
 export class RemovalNotices {
   readonly #ports: RemovalNoticesPorts;
   #polls = 0;
-  #waiting: DialTarget[] = [];
+  #waiting: DialListEntry[] = [];
 
   constructor(ports: RemovalNoticesPorts) {
     this.#ports = ports;
@@ -45,7 +45,7 @@ export class RemovalNotices {
   }
 
   /** Omits a node whose address a member has taken over, and a readmitted one, which may be joining right now. */
-  #removedNodes(): DialTarget[] {
+  #removedNodes(): DialListEntry[] {
     const { map } = this.#ports;
     const taken = new Set(memberNodes(map).map(({ peer }) => peer));
     return map

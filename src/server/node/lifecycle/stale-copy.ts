@@ -15,7 +15,7 @@ import { supportedLevel } from '../../../core/feature-levels.ts';
 import { allGroups, memberNodes, type MapNode } from '../../../cluster/map/partition-map.ts';
 import type { LimitsConfig } from '../../../config/config.ts';
 import type { Logger } from '../../../base/logger.ts';
-import type { DialTarget } from '../../../cluster/addresses/dial-list.ts';
+import type { DialListEntry } from '../../../cluster/addresses/dial-list.ts';
 import type { LiveMap } from '../../../cluster/map/live-map.ts';
 import { storedMap } from '../../../cluster/map/stored-map.ts';
 import { sleep, type Clock } from '../../../base/clock.ts';
@@ -32,7 +32,7 @@ export interface StaleCopyOptions {
   readonly identity: Pick<IdentityStore, 'identity' | 'peer' | 'savePeer' | 'saveMap'>;
   /** The stored map. If a member says that this node was removed, the check stores that and ends. */
   readonly map?: LiveMap | undefined;
-  readonly members: readonly DialTarget[];
+  readonly members: readonly DialListEntry[];
   readonly startTransport: (
     binding: TransportBinding,
   ) => Promise<Pick<NodeTransport, 'setPeers' | 'request' | 'connected' | 'close'>>;

@@ -19,7 +19,7 @@ import { defineRpc, type Infer } from '../../../network/rpc/schema.ts';
  * a newer start is durably recorded and `onRestart` has been called.
  */
 export function verifyStart(
-  identity: Witness & Pick<IdentityStore, 'savePeer'>,
+  identity: IdentityWitness & Pick<IdentityStore, 'savePeer'>,
   hello: Hello,
   onRestart: (nodeId: NodeId) => void,
 ): string | undefined {
@@ -70,9 +70,9 @@ export const memberSeenRpc = defineRpc({
 });
 
 /** Only an identity on a real disk can have been copied. */
-type Witness = Pick<IdentityStore, 'peer'> & Partial<Pick<OpenIdentity, 'wasCopiedSinceMeeting'>>;
+type IdentityWitness = Pick<IdentityStore, 'peer'> & Partial<Pick<OpenIdentity, 'wasCopiedSinceMeeting'>>;
 
-export function seenResponse(identity: Witness, from: NodeId): SeenResponse {
+export function seenResponse(identity: IdentityWitness, from: NodeId): SeenResponse {
   const start = identity.peer(from);
   const seen = start === undefined ? null : { incarnation: start.startCount, nonce: start.nonce };
   return identity.wasCopiedSinceMeeting?.(from) === true ? { seen, copied: true } : { seen };

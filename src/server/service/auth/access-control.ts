@@ -15,7 +15,7 @@ import {
   type TokenRecord,
 } from '../../../cluster/map/policy.ts';
 import type { Clock } from '../../../base/clock.ts';
-import type { AccessKind, Authorize, KeyAccess, KeyBounds, Permission, Principal } from '../access.ts';
+import type { AccessKind, Authorize, KeyAccess, AccessBounds, Permission, Principal } from '../access.ts';
 import { refusal, type Refusal } from '../refusal.ts';
 import type { Actor, AuditLog } from './audit-log.ts';
 import { GrantedRanges } from './key-ranges.ts';
@@ -167,7 +167,7 @@ function permit({ roles }: TokenRecord, permission: Permission, policy: Policy):
   return refusal('forbidden', `This request needs a token with the ${permission} role.`);
 }
 
-function outsideGrants(kind: AccessKind, keys: Uint8Array | KeyBounds): Refusal {
+function outsideGrants(kind: AccessKind, keys: Uint8Array | AccessBounds): Refusal {
   const advice = 'GET /v1/auth/self lists its grants.';
   if (!(keys instanceof Uint8Array)) {
     return refusal('forbidden', `The token may not ${kind} this whole range. Use a prefix that it has. ${advice}`);

@@ -1,10 +1,10 @@
 /** The keys that a set of prefixes covers. */
-import type { KeyBounds } from '../access.ts';
+import type { AccessBounds } from '../access.ts';
 import { prefixBounds } from '../scan/merge.ts';
 
 export class GrantedRanges {
   /** Sorted, and neither overlapping nor adjacent. So a covered range lies within a single one of them. */
-  readonly #ranges: KeyBounds[] = [];
+  readonly #ranges: AccessBounds[] = [];
 
   constructor(prefixes: readonly Uint8Array[]) {
     for (const range of prefixes.toSorted(compare).map(prefixBounds)) {
@@ -14,7 +14,7 @@ export class GrantedRanges {
     }
   }
 
-  covers(keys: Uint8Array | KeyBounds): boolean {
+  covers(keys: Uint8Array | AccessBounds): boolean {
     if (keys instanceof Uint8Array) {
       const range = this.#lastStartingBy(keys);
       return range !== undefined && (range.to === undefined || compare(keys, range.to) < 0);
@@ -24,18 +24,18 @@ export class GrantedRanges {
     return range !== undefined && endsWithin(keys, range);
   }
 
-  #lastStartingBy(key: Uint8Array): KeyBounds | undefined {
+  #lastStartingBy(key: Uint8Array): AccessBounds | undefined {
     let [low, high] = [0, this.#ranges.length];
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if (compare((this.#ranges[middle] as KeyBounds).from, key) <= 0) low = middle + 1;
+      if (compare((this.#ranges[middle] as AccessBounds).from, key) <= 0) low = middle + 1;
       else high = middle;
     }
     return low === 0 ? undefined : this.#ranges[low - 1];
   }
 }
 
-function endsWithin(inner: KeyBounds, outer: KeyBounds): boolean {
+function endsWithin(inner: AccessBounds, outer: AccessBounds): boolean {
   return outer.to === undefined || (inner.to !== undefined && compare(inner.to, outer.to) <= 0);
 }
 

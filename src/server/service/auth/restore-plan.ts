@@ -10,7 +10,7 @@ export interface RestorePlan {
   readonly ended: readonly TokenRecord[];
 }
 
-interface AuditedChange {
+interface RestoredPolicyChange {
   readonly action: string;
   readonly target: string;
   readonly [detail: string]: unknown;
@@ -30,7 +30,7 @@ export function planOf(policy: Policy, saved: Policy, wallMs: number): RestorePl
 }
 
 /** The plan as lines of the audit log. */
-export function auditedChanges(saved: Policy, { added, ended }: RestorePlan): AuditedChange[] {
+export function auditedChanges(saved: Policy, { added, ended }: RestorePlan): RestoredPolicyChange[] {
   return [
     ...saved.roles.map((role) => ({ action: 'role.put', target: role.name })),
     ...added.map((token) => ({ action: 'token.restore', target: idOf(token), name: token.name, roles: token.roles })),

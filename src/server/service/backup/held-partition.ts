@@ -10,8 +10,8 @@ import {
   type ChangesUnknown,
   type CommittedShare,
   type LogMark,
-  type Page,
-  type PageLimits,
+  type BackupPage,
+  type BackupPageLimits,
   type PartitionCut,
   type SourceFailure,
 } from './messages.ts';
@@ -92,7 +92,7 @@ export class HeldPartition {
   }
 
   /** Rejects if storage fails. The replica may have stopped leading, or have left this node, since the cut. */
-  async page(from: Uint8Array, limits: PageLimits): Promise<Page | SourceFailure> {
+  async page(from: Uint8Array, limits: BackupPageLimits): Promise<BackupPage | SourceFailure> {
     if (this.#state === undefined) return failed('gone');
     const { view, logTime, range } = this.#state;
     const { values, moreAfter } = await view.values({
@@ -128,7 +128,7 @@ export class HeldPartition {
     return changed.length;
   }
 
-  async changesPage(from: Uint8Array, limits: PageLimits): Promise<Page | SourceFailure> {
+  async changesPage(from: Uint8Array, limits: BackupPageLimits): Promise<BackupPage | SourceFailure> {
     if (this.#state === undefined || this.#changed === undefined) return failed('gone');
     return changesPage(this.#state, this.#changed, { from, ...limits });
   }

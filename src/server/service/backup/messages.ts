@@ -80,7 +80,7 @@ const confirmSchema = v.object({
   /** Only the shares of the receiver's partitions. */
   shares: v.array(shareSchema),
 });
-export type ConfirmRequest = Infer<typeof confirmSchema>;
+export type ConfirmCutRequest = Infer<typeof confirmSchema>;
 
 const confirmResponseSchema = v.variant('type', [
   v.object({ type: v.literal('confirmed'), partitions: v.array(partitionCutSchema) }),
@@ -94,7 +94,7 @@ const changesSchema = v.object({
   /** Only the receiver's partitions. */
   since: v.array(v.object({ partition: field.partitionId, ...logMarkSchema.entries })),
 });
-export type ChangesRequest = Infer<typeof changesSchema>;
+export type BackupChangesRequest = Infer<typeof changesSchema>;
 
 const changeCountSchema = v.object({ partition: field.partitionId, keys: field.count });
 export type ChangeCount = Infer<typeof changeCountSchema>;
@@ -115,7 +115,7 @@ const changesResponseSchema = v.variant('type', [
   v.object({ ...unknownSchema.entries, partition: field.partitionId }),
   failureSchema,
 ]);
-export type ChangesResponse = Infer<typeof changesResponseSchema>;
+export type BackupChangesResponse = Infer<typeof changesResponseSchema>;
 
 /** Reading keeps no position, so a request may be repeated. */
 const pageRequestSchema = v.object({
@@ -126,9 +126,9 @@ const pageRequestSchema = v.object({
   /** Reads only the keys that a `ChangesRequest` has found. */
   changes: field.mark,
 });
-export type PageRequest = Infer<typeof pageRequestSchema>;
+export type BackupPageRequest = Infer<typeof pageRequestSchema>;
 
-export interface PageLimits {
+export interface BackupPageLimits {
   readonly limit: number;
   readonly bytesMax: number;
 }
@@ -143,7 +143,7 @@ const pageSchema = v.object({
   /** Where the next page starts, or null after the last one. */
   next: v.nullable(field.bytes),
 });
-export type Page = Infer<typeof pageSchema>;
+export type BackupPage = Infer<typeof pageSchema>;
 
 export function failed(reason: SourceFailure['reason']): SourceFailure {
   return { type: 'failed', reason };

@@ -12,7 +12,7 @@ import type { HeldState } from '../../../cluster/replica/write/write-hold.ts';
 import { ownsKey } from '../../../core/kv/range-record.ts';
 import { lockName } from '../../../core/kv/transaction-table.ts';
 import { isExpired, type KeyValue, type StateWrite } from '../../../core/kv/types.ts';
-import { deletion, type ChangesUnknown, type LogMark, type Page, type PageLimits } from './messages.ts';
+import { deletion, type ChangesUnknown, type LogMark, type BackupPage, type BackupPageLimits } from './messages.ts';
 
 export interface ChangeSources {
   readonly held: HeldState;
@@ -80,8 +80,8 @@ export async function changedKeys(
 export async function changesPage(
   { view, logTime }: HeldState,
   names: readonly string[],
-  { from, limit, bytesMax }: PageLimits & { readonly from: Uint8Array },
-): Promise<Page> {
+  { from, limit, bytesMax }: BackupPageLimits & { readonly from: Uint8Array },
+): Promise<BackupPage> {
   const first = Number(Buffer.from(from).toString());
   const keys = names.slice(first, first + Math.min(limit, pageKeysMax)).map((name) => Buffer.from(name, 'latin1'));
   const found = await view.lookUp(keys, bytesMax);

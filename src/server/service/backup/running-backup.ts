@@ -7,7 +7,7 @@ import { defaults, type Config } from '../../../config/config.ts';
 import type { Clock } from '../../../base/clock.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { Refusal } from '../refusal.ts';
-import type { ChangeCount, Page, PartitionCut } from './messages.ts';
+import type { ChangeCount, BackupPage, PartitionCut } from './messages.ts';
 
 /** A confirmed cut. Every leader keeps its view, a database snapshot, until the cut is released. */
 export interface TakenCut {
@@ -17,7 +17,7 @@ export interface TakenCut {
   readonly marks: readonly PartitionMark[];
   findChanges(since: readonly PartitionMark[]): Promise<readonly ChangeCount[] | Refusal>;
   /** With `changes`, it reads only the keys that `findChanges` has counted. */
-  page(partition: PartitionId, from: Uint8Array, changes?: boolean): Promise<Page | Refusal>;
+  page(partition: PartitionId, from: Uint8Array, changes?: boolean): Promise<BackupPage | Refusal>;
   release(): void;
 }
 

@@ -14,16 +14,16 @@ import {
   releaseRpc,
   renewRpc,
   type ChangeCount,
-  type ChangesRequest,
-  type ChangesResponse,
+  type BackupChangesRequest,
+  type BackupChangesResponse,
   type CommittedShare,
-  type ConfirmRequest,
+  type ConfirmCutRequest,
   type ConfirmResponse,
   type HoldRequest,
   type HoldResponse,
-  type Page,
-  type PageLimits,
-  type PageRequest,
+  type BackupPage,
+  type BackupPageLimits,
+  type BackupPageRequest,
   type PartitionCut,
   type SourceFailure,
 } from './messages.ts';
@@ -51,7 +51,7 @@ interface OpenCut {
 
 export class CutSource {
   readonly #ports: CutSourcePorts;
-  readonly #pageLimits: PageLimits;
+  readonly #pageLimits: BackupPageLimits;
   readonly #cuts = new Map<string, OpenCut>();
   #stopped = false;
 
@@ -108,7 +108,7 @@ export class CutSource {
     return { type: 'held', shares: held.flat() };
   }
 
-  async #confirm({ cut: id, shares }: ConfirmRequest): Promise<ConfirmResponse> {
+  async #confirm({ cut: id, shares }: ConfirmCutRequest): Promise<ConfirmResponse> {
     const cut = this.#cuts.get(id);
     if (cut === undefined) return failed('gone');
     const results = await Promise.all([...cut.partitions.values()].map((one) => one.confirm(shares, cut.confirmByMs)));
@@ -119,7 +119,7 @@ export class CutSource {
     return { type: 'confirmed', partitions: results as PartitionCut[] };
   }
 
-  async #findChanges({ cut: id, since }: ChangesRequest): Promise<ChangesResponse> {
+  async #findChanges({ cut: id, since }: BackupChangesRequest): Promise<BackupChangesResponse> {
     let decodedBytes = 0;
     const budget: ChangeBudget = {
       keyBytes: backupLimits.changedKeyBytesMax,
@@ -139,7 +139,7 @@ export class CutSource {
     return { type: 'changes', counts };
   }
 
-  async #page({ cut: id, partition, from, changes }: PageRequest): Promise<Page | SourceFailure> {
+  async #page({ cut: id, partition, from, changes }: BackupPageRequest): Promise<BackupPage | SourceFailure> {
     const held = this.#cuts.get(id)?.partitions.get(partition);
     if (held === undefined) return failed('gone');
     return changes ? held.changesPage(from, this.#pageLimits) : held.page(from, this.#pageLimits);

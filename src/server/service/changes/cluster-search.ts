@@ -55,7 +55,7 @@ interface HashHistory {
   sinceMs?: number;
 }
 
-type LogEnd = SearchPage['end'] | 'unread' | 'unavailable';
+type LogSearchEnd = SearchPage['end'] | 'unread' | 'unavailable';
 
 /** A value is included while the newer ones have less than this. */
 const valueBytesMax = 4 * 1024 * 1024;
@@ -82,7 +82,7 @@ export class ClusterSearch {
   readonly #startedAt: number;
   readonly #horizons: SearchHorizon[] = [];
   /** The last page that was queued in each lane. */
-  readonly #lanes = new Map<string, Promise<LogEnd>>();
+  readonly #lanes = new Map<string, Promise<LogSearchEnd>>();
   /** The logs of each node that was asked, by partition. */
   readonly #spans = new Map<NodeId, Promise<ReadonlyMap<number, LogSpan>>>();
   #pages = 0;
@@ -167,7 +167,7 @@ export class ClusterSearch {
   }
 
   /** Tries the longest log first, and the next one if that fails. */
-  async #readLongerLogs(partition: PartitionId, history: HashHistory): Promise<Exclude<LogEnd, 'paused'>> {
+  async #readLongerLogs(partition: PartitionId, history: HashHistory): Promise<Exclude<LogSearchEnd, 'paused'>> {
     const replicas = this.#ports.map.partition(partition)?.replicas ?? [];
     const reported = replicas.map(async ({ nodeId }) => {
       const span = (await this.#spansOf(nodeId)).get(partition);
@@ -196,14 +196,14 @@ export class ClusterSearch {
     return asked;
   }
 
-  async #readLog(nodeId: NodeId, readPage: () => Promise<LogEnd>): Promise<Exclude<LogEnd, 'paused'>> {
+  async #readLog(nodeId: NodeId, readPage: () => Promise<LogSearchEnd>): Promise<Exclude<LogSearchEnd, 'paused'>> {
     for (;;) {
       const end = await this.#inLane(nodeId, readPage);
       if (end !== 'paused') return end;
     }
   }
 
-  #inLane(nodeId: NodeId, read: () => Promise<LogEnd>): Promise<LogEnd> {
+  #inLane(nodeId: NodeId, read: () => Promise<LogSearchEnd>): Promise<LogSearchEnd> {
     this.#pages += 1;
     const lane = `${nodeId} ${this.#pages % lanesPerNode}`;
     const queued = Promise.resolve(this.#lanes.get(lane)).then((previous) => {
@@ -214,7 +214,7 @@ export class ClusterSearch {
     return queued;
   }
 
-  async #readPage(partition: PartitionId, history: HashHistory, read: ReadPage): Promise<LogEnd> {
+  async #readPage(partition: PartitionId, history: HashHistory, read: ReadPage): Promise<LogSearchEnd> {
     if (this.#isOutOfMemory) return 'done';
     const { target, limit, untilMs, revision, account, mayHold } = this.#query;
     const { hashes, generation, position, offsetMs } = history;

@@ -22,7 +22,7 @@ const changeOverheadBytes = 256;
 /** Log time that is this close to wall time counts as exact. */
 const toleranceMs = 1000;
 
-interface PageLimits {
+interface SearchPageLimits {
   readonly clock: Clock;
   readonly bytesMax: number;
   /** Holds the page while the search is paused. If it has no room, the page ends early. */
@@ -33,7 +33,7 @@ interface PageLimits {
 export function* findChanges(
   replica: Replica,
   request: SearchRequest,
-  { clock, bytesMax, memory }: PageLimits,
+  { clock, bytesMax, memory }: SearchPageLimits,
 ): LogSearch<SearchPage> {
   const { generation, limit, untilMs = Infinity, floorMs = -Infinity } = request;
   const offsetMs = request.offsetMs ?? Math.floor(clock.wallMs()) - replica.logClock.now();

@@ -10,7 +10,7 @@ import type { RequestContext } from '../context.ts';
 import type { RequestMemory } from '../memory-budget.ts';
 import { isRefusal, refusal, type Refusal } from '../refusal.ts';
 import { readPage } from '../scan/delivery.ts';
-import type { Page, PageOutcome } from '../scan/page.ts';
+import type { DeliveredPage, PageOutcome } from '../scan/page.ts';
 
 export interface SizesRequest {
   readonly prefix: Buffer;
@@ -37,7 +37,7 @@ export interface Sizes<Entry = SizeEntry> {
   readonly cursor: string | undefined;
 }
 
-export type SizesFailure = Exclude<PageOutcome, Page>;
+export type SizesFailure = Exclude<PageOutcome, DeliveredPage>;
 
 const pageKeysMax = 10_000;
 

@@ -1,6 +1,6 @@
 /** Sums sampled calls by caller, by key and by prefix. */
 import { callerRows, routineSamples, type CallerGroup } from './caller-rows.ts';
-import type { Measure, Usage } from './recent-calls.ts';
+import type { Measure, CallUsage } from './recent-calls.ts';
 import { groupBy, sumOf, type Samples } from './samples.ts';
 
 export interface Load extends Readonly<Record<Measure, number>> {
@@ -126,7 +126,7 @@ function prefixGroups(samples: Samples, measure: Measure, name = '', depth = 0):
  * The next folder of a target, or `parent` if it has none. A folder ends with `/` or `:`. For a key without either, such
  * as `job-17`, the first word stands in.
  */
-function childOf(parent: string, { target, name }: Usage): string {
+function childOf(parent: string, { target, name }: CallUsage): string {
   const folder = /^[^/:]*[/:]/.exec(name.slice(parent.length))?.[0];
   if (folder !== undefined) return parent + folder;
   if (target === 'prefix') return name;

@@ -4,7 +4,7 @@ import * as field from '../../../network/rpc/fields.ts';
 import type { Schema } from '../../../network/rpc/rpc.ts';
 import { defineRpc } from '../../../network/rpc/schema.ts';
 import type { CallerId } from './caller.ts';
-import { measures, type Usage, type UsageQuery } from './recent-calls.ts';
+import { measures, type CallUsage, type UsageQuery } from './recent-calls.ts';
 
 const querySchema: Schema<UsageQuery> = v.object({
   lastMs: field.count,
@@ -16,7 +16,7 @@ const querySchema: Schema<UsageQuery> = v.object({
 
 const callerSchema: Schema<CallerId> = v.object({ tokenId: v.string(), address: v.string(), client: v.string() });
 
-const usageSchema: Schema<Usage> = v.object({
+const usageSchema: Schema<CallUsage> = v.object({
   caller: callerSchema,
   operation: v.string(),
   target: v.picklist(['key', 'prefix', 'none']),

@@ -12,7 +12,7 @@ export const measures = ['calls', 'read', 'written', 'cost', 'refusals', 'watche
 export type Measure = (typeof measures)[number];
 
 /** `read` and `written` are the bytes of keys and values. `cost` is in the units of the scheduler. */
-export interface Usage<Name = string> extends Readonly<Record<Measure, number>> {
+export interface CallUsage<Name = string> extends Readonly<Record<Measure, number>> {
   readonly caller: CallerId;
   readonly operation: string;
   readonly target: 'key' | 'prefix' | 'none';
@@ -38,7 +38,7 @@ export type UsageKind = 'insert' | 'write' | 'other';
 
 interface Interval {
   readonly endMs: number;
-  readonly samples: Readonly<Record<UsageKind, PrioritySample<{ readonly atMs: number; readonly usage: Usage }>>>;
+  readonly samples: Readonly<Record<UsageKind, PrioritySample<{ readonly atMs: number; readonly usage: CallUsage }>>>;
 }
 
 const intervalMs = 5000;
@@ -52,7 +52,7 @@ export class RecentCalls {
   /** Newest first. */
   #intervals: Interval[] = [];
   /** By caller and target. `watch.watchersMax` bounds it. */
-  readonly #watches = new Map<string, { readonly usage: Usage; count: number }>();
+  readonly #watches = new Map<string, { readonly usage: CallUsage; count: number }>();
 
   constructor(clock: Pick<Clock, 'monotonicMs'>, random: () => number) {
     this.#clock = clock;
@@ -60,7 +60,7 @@ export class RecentCalls {
   }
 
   /** The cost must be positive. It runs for every operation. */
-  add(kind: UsageKind, usage: Usage<Uint8Array>): void {
+  add(kind: UsageKind, usage: CallUsage<Uint8Array>): void {
     const atMs = this.#clock.monotonicMs();
     const newest = this.#intervals[0];
     const { samples } = newest !== undefined && atMs < newest.endMs ? newest : this.#beginInterval(atMs);
@@ -68,7 +68,7 @@ export class RecentCalls {
   }
 
   /** Counts a watch until the returned function is called, which must happen once. */
-  openWatch(watch: Usage<Uint8Array>): () => void {
+  openWatch(watch: CallUsage<Uint8Array>): () => void {
     const usage = withOwnName(watch);
     const id = `${callerText(usage.caller)} ${usage.target} ${usage.name}`;
     const open = this.#watches.get(id) ?? { usage, count: 0 };
@@ -81,16 +81,16 @@ export class RecentCalls {
   }
 
   /** A sample of a sample is unbiased too, with the product of the scales. */
-  select(query: UsageQuery): Scaled<Usage>[] {
+  select(query: UsageQuery): Scaled<CallUsage>[] {
     const sinceMs = this.#clock.monotonicMs() - query.lastMs;
-    const calls = new PrioritySample<Scaled<Usage>>(query.samplesMax, this.#random);
+    const calls = new PrioritySample<Scaled<CallUsage>>(query.samplesMax, this.#random);
     for (const { samples } of this.#intervals.filter(({ endMs }) => endMs > sinceMs)) {
       for (const { item, scale } of Object.values(samples).flatMap((sample) => sample.items())) {
         const { atMs, usage } = item;
         if (atMs > sinceMs && matches(usage, query)) calls.offer(usage.cost, () => ({ item: usage, scale }));
       }
     }
-    const watches = new PrioritySample<Usage>(query.samplesMax, this.#random);
+    const watches = new PrioritySample<CallUsage>(query.samplesMax, this.#random);
     for (const { usage, count } of this.#watches.values()) {
       if (matches(usage, query)) watches.offer(count, () => ({ ...usage, watches: count }));
     }
@@ -108,12 +108,12 @@ export class RecentCalls {
 }
 
 /** The name is copied, because a key may be a view of a whole request. */
-function withOwnName(usage: Usage<Uint8Array>): Usage {
+function withOwnName(usage: CallUsage<Uint8Array>): CallUsage {
   const target = usage.name.length > nameBytesMax ? 'prefix' : usage.target;
   return { ...usage, target, name: asBuffer(usage.name).toString('latin1', 0, nameBytesMax) };
 }
 
-function matches({ caller, name, written }: Usage, { prefix, callers, writesOnly }: UsageQuery): boolean {
+function matches({ caller, name, written }: CallUsage, { prefix, callers, writesOnly }: UsageQuery): boolean {
   const isCaller = (one: string): boolean =>
     [caller.tokenId, caller.address, caller.client, programOf(caller)].includes(one);
   return name.startsWith(prefix) && (!writesOnly || written > 0) && (callers.length === 0 || callers.some(isCaller));

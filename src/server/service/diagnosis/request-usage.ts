@@ -5,12 +5,12 @@ import { valueBytesPerCost } from '../../../cluster/scheduler/request-queue.ts';
 import type { Operation } from '../../../core/kv/commands/operation.ts';
 import type { TransactionCommand } from '../../../core/kv/commands/transaction.ts';
 import type { CommandResult, KeyValue } from '../../../core/kv/types.ts';
-import type { KeyBounds } from '../access.ts';
+import type { AccessBounds } from '../access.ts';
 import type { BatchOutcome } from '../batch/batches.ts';
 import type { KeyOutcome } from '../kv-service.ts';
 import type { TransactionOutcome } from '../transactions/transactions.ts';
 import type { CallerId } from './caller.ts';
-import type { RecentCalls, Usage } from './recent-calls.ts';
+import type { RecentCalls, CallUsage } from './recent-calls.ts';
 import type { RecentWriters } from './recent-writers.ts';
 
 export interface UsageTables {
@@ -21,7 +21,7 @@ export interface UsageTables {
 /** An operation or a comparison. */
 export type KeyUse = Operation | { readonly type?: 'get'; readonly key: Uint8Array };
 /** The result of an operation, or else the error code or the type of the outcome that it had instead. */
-type Ending = CommandResult | string;
+type OperationEnding = CommandResult | string;
 
 const refusalCodes = new Set(['overloaded', 'out_of_memory', 'disk_full', 'unauthenticated', 'forbidden']);
 const noName = new Uint8Array(0);
@@ -37,7 +37,7 @@ export class RequestUsage {
   /** Set if the request, or an operation of it, was refused. */
   refusal: string | undefined;
   readonly #tables: UsageTables;
-  #target: Usage['target'] = 'none';
+  #target: CallUsage['target'] = 'none';
   #name: Uint8Array = noName;
   #isCounted = false;
 
@@ -52,7 +52,7 @@ export class RequestUsage {
     this.#name = name;
   }
 
-  concernsRange(range: KeyBounds): void {
+  concernsRange(range: AccessBounds): void {
     this.concerns('prefix', coveringPrefix(range));
   }
 
@@ -120,7 +120,7 @@ export class RequestUsage {
     return this.#tables.calls.openWatch(this.#ofTarget('watch', {}));
   }
 
-  #countKey(use: KeyUse, ending: Ending, transactionKeys: number): void {
+  #countKey(use: KeyUse, ending: OperationEnding, transactionKeys: number): void {
     const { caller } = this;
     const { type = 'get', key } = use;
     const result = typeof ending === 'string' ? undefined : ending;
@@ -145,7 +145,10 @@ export class RequestUsage {
     });
   }
 
-  #ofTarget(operation: string, { calls = 0, read = 0, cost = 0, refusals = 0 }: Partial<Usage>): Usage<Uint8Array> {
+  #ofTarget(
+    operation: string,
+    { calls = 0, read = 0, cost = 0, refusals = 0 }: Partial<CallUsage>,
+  ): CallUsage<Uint8Array> {
     const { caller } = this;
     const target = this.#target;
     const name = this.#name;
@@ -153,7 +156,7 @@ export class RequestUsage {
   }
 }
 
-function endingOf(outcome: KeyOutcome | TransactionOutcome): Ending {
+function endingOf(outcome: KeyOutcome | TransactionOutcome): OperationEnding {
   if (outcome.type === 'done') return outcome.result;
   if (outcome.type === 'refused') return outcome.code;
   const record = outcome.type === 'value' || outcome.type === 'stale_value' ? outcome.record : undefined;
@@ -168,7 +171,7 @@ function revisionWritten(type: Operation['type'], result: CommandResult): number
 }
 
 /** The longest prefix that all keys of the range have. */
-function coveringPrefix({ from, to }: KeyBounds): Uint8Array {
+function coveringPrefix({ from, to }: AccessBounds): Uint8Array {
   if (to === undefined) return noName;
   let common = 0;
   while (common < from.length && from[common] === to[common]) common += 1;

@@ -7,7 +7,7 @@
  */
 import type { ServicePorts } from '../backend.ts';
 import { isRefusal, type Refusal } from '../refusal.ts';
-import type { Records } from './partitions.ts';
+import type { LeaseRecordsRead } from './partitions.ts';
 
 const attemptsMax = 3;
 /** A steady stream of grants must still use every partition. */
@@ -36,7 +36,10 @@ export class Homes {
    * A grant that is slow or fails is repeated in another partition, and the first to succeed counts.
    * A slow one is not given up, because the whole cluster may be slow. A surplus lease expires unused.
    */
-  grant(timeoutMs: number, grantIn: (home: number) => Promise<Records | Refusal>): Promise<Records | Refusal> {
+  grant(
+    timeoutMs: number,
+    grantIn: (home: number) => Promise<LeaseRecordsRead | Refusal>,
+  ): Promise<LeaseRecordsRead | Refusal> {
     const { backend, clock } = this.#ports;
     const deadlineAt = clock.monotonicMs() + timeoutMs;
     return new Promise((resolve, reject) => {

@@ -2,7 +2,7 @@
 import { operationsMax } from '../../../api/limits.ts';
 import type { LeaseId } from '../../../core/kv/leases.ts';
 import { isRefusal, type Refusal } from '../refusal.ts';
-import type { LeasePartitions, Records } from './partitions.ts';
+import type { LeasePartitions, LeaseRecordsRead } from './partitions.ts';
 
 const partitionsAtOnce = 32;
 /** A page that is read ahead is short, because the caller may never reach it. */
@@ -23,7 +23,7 @@ export async function* inOrder<Result>(
 export async function* recordPages(
   partitions: () => LeasePartitions,
   after: LeaseId | undefined,
-): AsyncGenerator<readonly [number, Records | Refusal]> {
+): AsyncGenerator<readonly [number, LeaseRecordsRead | Refusal]> {
   const all = partitions().layout.partitions.map(({ id }) => id);
   const homes = all.filter((home) => home >= (after?.home ?? 0)).sort((one, other) => one - other);
   const readFirst = (home: number): Promise<RecordPage> =>
@@ -42,7 +42,7 @@ export async function* recordPages(
 }
 
 interface RecordPage {
-  readonly found: Records | Refusal;
+  readonly found: LeaseRecordsRead | Refusal;
   /** The revision of the last record, if the page is full. */
   readonly moreAfter: number | undefined;
 }

@@ -4,7 +4,7 @@ import type { LeaseId } from '../../../core/kv/leases.ts';
 import type { ServicePorts } from '../backend.ts';
 import { byPartition, LeasePartitions } from './partitions.ts';
 
-interface Group {
+interface RenewalBatch {
   readonly ids: Set<LeaseId>;
   cancelTimer: () => void;
 }
@@ -12,7 +12,7 @@ interface Group {
 export class Renewals {
   readonly #ports: ServicePorts;
   /** By the interval between renewals, which is a power of two. */
-  readonly #groups = new Map<number, Group>();
+  readonly #groups = new Map<number, RenewalBatch>();
 
   constructor(ports: ServicePorts) {
     this.#ports = ports;
@@ -30,13 +30,13 @@ export class Renewals {
     };
   }
 
-  #start(intervalMs: number): Group {
+  #start(intervalMs: number): RenewalBatch {
     const { clock } = this.#ports;
     const tick = (): void => {
       group.cancelTimer = clock.after(intervalMs, tick);
       this.#renew([...group.ids]);
     };
-    const group: Group = { ids: new Set(), cancelTimer: clock.after(intervalMs, tick) };
+    const group: RenewalBatch = { ids: new Set(), cancelTimer: clock.after(intervalMs, tick) };
     this.#groups.set(intervalMs, group);
     return group;
   }

@@ -9,7 +9,7 @@ import { operationsMax } from '../../../api/limits.ts';
 import type { LeaseId } from '../../../core/kv/leases.ts';
 import type { ServicePorts } from '../backend.ts';
 import { isRefusal, type Refusal } from '../refusal.ts';
-import { beginEnding, cleanUp, guessKeys, type Ending } from './cleanup.ts';
+import { beginEnding, cleanUp, guessKeys, type LeaseEndResult } from './cleanup.ts';
 import type { EndedLeases, LeasesToEnd } from './end-messages.ts';
 import type { LeasePartitions } from './partitions.ts';
 
@@ -22,7 +22,7 @@ const shareLoadFactor = 4;
 const deadlineSlackMs = 25;
 const deadlineSlackShare = 0.25;
 
-interface Group {
+interface CleanupBatch {
   readonly ids: LeaseId[];
   /** Those of the revoke with the earliest deadline. */
   partitions: LeasePartitions;
@@ -30,13 +30,13 @@ interface Group {
   /** Set until the group lists its keys. */
   isOpen: boolean;
   readonly listing: Promise<unknown>;
-  readonly ending: Promise<Ending | Refusal>;
+  readonly ending: Promise<LeaseEndResult | Refusal>;
 }
 
 export class SharedCleanups {
   readonly #ports: ServicePorts;
   /** By partition and owner: the newest group, until it has listed its keys. */
-  readonly #groups = new Map<string, Group>();
+  readonly #groups = new Map<string, CleanupBatch>();
 
   constructor(ports: ServicePorts) {
     this.#ports = ports;
@@ -63,7 +63,7 @@ export class SharedCleanups {
     return { records, failure: await cleanUp(partitions, partition, records) };
   };
 
-  #groupFor(partitions: LeasePartitions, partition: number, leases: LeasesToEnd): Group {
+  #groupFor(partitions: LeasePartitions, partition: number, leases: LeasesToEnd): CleanupBatch {
     const { owner } = leases;
     const name = JSON.stringify([partition, owner]);
     const newest = this.#groups.get(name);
@@ -80,12 +80,19 @@ export class SharedCleanups {
       if (this.#groups.get(name) === group) this.#groups.delete(name);
       return beginEnding(group.partitions, partition, { ids, owner }, keys);
     });
-    const group: Group = { ids, partitions, latestDeadlineAt: partitions.deadlineAt, isOpen: true, listing, ending };
+    const group: CleanupBatch = {
+      ids,
+      partitions,
+      latestDeadlineAt: partitions.deadlineAt,
+      isOpen: true,
+      listing,
+      ending,
+    };
     this.#groups.set(name, group);
     return group;
   }
 
-  #fits(group: Group, { ids }: LeasesToEnd, deadlineAt: number): boolean {
+  #fits(group: CleanupBatch, { ids }: LeasesToEnd, deadlineAt: number): boolean {
     const earliestAt = Math.min(group.partitions.deadlineAt, deadlineAt);
     const slackMs = Math.max(deadlineSlackMs, deadlineSlackShare * (earliestAt - this.#ports.clock.monotonicMs()));
     const spreadMs = Math.max(group.latestDeadlineAt, deadlineAt) - earliestAt;

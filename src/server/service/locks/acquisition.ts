@@ -11,7 +11,7 @@ import { isRefusal, refusal, rejections, type Refusal } from '../refusal.ts';
 import { ContenderSteps } from './contender.ts';
 import { readQueueTentatively } from './tentative-queue.ts';
 import { contenderKey, lockPrefix } from './names.ts';
-import type { ContenderQueue, Place } from './queue.ts';
+import type { ContenderQueue, ContenderPosition } from './queue.ts';
 import type { ContenderQueues } from './queues.ts';
 import { held, lagging, overdue, removed, stillQueued } from './refusals.ts';
 
@@ -36,7 +36,7 @@ export interface AcquisitionOptions {
   readonly ownTtlMs: number | undefined;
   readonly stay: boolean;
   /** The contenders that this node's own state showed, if the request may try without a copy of the queue. */
-  readonly tentativePlaces: readonly Place[] | undefined;
+  readonly tentativePlaces: readonly ContenderPosition[] | undefined;
   /** On the monotonic clock. */
   readonly waitUntil: number;
 }
@@ -53,8 +53,8 @@ export class Acquisition {
   #waitUntil: number;
   #denied: Refusal | undefined;
   /** Set while the contender is known to have joined the queue and not to have left it. */
-  #queued: { readonly place: Place; readonly ahead: () => Iterable<Place> } | undefined;
-  #tentativePlaces: readonly Place[] | undefined;
+  #queued: { readonly place: ContenderPosition; readonly ahead: () => Iterable<ContenderPosition> } | undefined;
+  #tentativePlaces: readonly ContenderPosition[] | undefined;
   #resume: (() => void) | undefined;
 
   constructor(options: AcquisitionOptions) {
@@ -138,7 +138,7 @@ export class Acquisition {
   }
 
   /** `taken` is the contender's place if it has joined the queue already. */
-  async #attemptWithCopy(taken: Place | undefined): Promise<Grant | Refusal> {
+  async #attemptWithCopy(taken: ContenderPosition | undefined): Promise<Grant | Refusal> {
     const { queues, context, name } = this.#options;
     const { queue, release } = queues.open(lockPrefix(name), context.principal.id);
     const unsubscribe = queue.subscribe(this.#contender.key, () => this.#resume?.());
@@ -174,7 +174,7 @@ export class Acquisition {
   }
 
   /** The copy never shows a key that was deleted before it was synced, so a read decides about one that it lacks. */
-  async #recheck(place: Place, queue: ContenderQueue): Promise<Place | Refusal> {
+  async #recheck(place: ContenderPosition, queue: ContenderQueue): Promise<ContenderPosition | Refusal> {
     const presence = queue.standing(place) === 'unseen' ? await this.#contender.presence(place) : 'present';
     if (presence !== 'gone') return typeof presence === 'string' ? place : presence;
     this.#queued = undefined;
@@ -183,7 +183,7 @@ export class Acquisition {
   }
 
   /** A repeated request finds its place by reading, so that waiting commits nothing. */
-  async #join(queue: ContenderQueue, outdated: number | undefined): Promise<Place | Refusal> {
+  async #join(queue: ContenderQueue, outdated: number | undefined): Promise<ContenderPosition | Refusal> {
     const { lease, value } = this.#options;
     const contender = this.#contender;
     const isRepeated = outdated === undefined && queue.has(contender.key);
@@ -192,7 +192,7 @@ export class Acquisition {
   }
 
   /** Returns undefined once no other contender is ahead. */
-  async #waitForTurn(place: Place, queue: ContenderQueue): Promise<Refusal | undefined> {
+  async #waitForTurn(place: ContenderPosition, queue: ContenderQueue): Promise<Refusal | undefined> {
     for (;;) {
       const standing = queue.standing(place);
       if (standing === 'first' || standing === 'gone') return undefined;
@@ -206,7 +206,7 @@ export class Acquisition {
   }
 
   /** Returns undefined if the contender became first before it could leave. */
-  async #giveUp(place: Place, queue: ContenderQueue): Promise<Refusal | undefined> {
+  async #giveUp(place: ContenderPosition, queue: ContenderQueue): Promise<Refusal | undefined> {
     const { stay, ownTtlMs } = this.#options;
     if (stay) {
       queue.markVerified(place);
@@ -224,7 +224,7 @@ export class Acquisition {
    * Safety: the copy of the queue may lag, and a lease ends before its key is deleted. So the key and the lease are
    * read after the wait. Neither comes back once it is gone, so both existed when the first of the reads took effect.
    */
-  async #confirm(place: Place, firstSince: number): Promise<Grant | Refusal | 'outdated'> {
+  async #confirm(place: ContenderPosition, firstSince: number): Promise<Grant | Refusal | 'outdated'> {
     const { lease: id, ownTtlMs } = this.#options;
     const local = ownTtlMs === undefined ? this.#contender.confirmLocally(place, id, firstSince) : undefined;
     if (local !== undefined) return this.#grant(place, local);
@@ -241,7 +241,7 @@ export class Acquisition {
     }
   }
 
-  #grant({ key, revision }: Place, lease: Lease): Grant | Refusal {
+  #grant({ key, revision }: ContenderPosition, lease: Lease): Grant | Refusal {
     return this.#denied ?? { type: 'granted', key, token: revision, lease };
   }
 

@@ -13,7 +13,7 @@ import type { ServicePorts } from '../backend.ts';
 import { namesLease, type Lease, type LeaseId } from '../leases/leases.ts';
 import { LeasePartitions, refusalOf } from '../leases/partitions.ts';
 import { isRefusal, refusal, rejections, type Refusal } from '../refusal.ts';
-import type { Place } from './queue.ts';
+import type { ContenderPosition } from './queue.ts';
 
 /** Distinguishes a contender's key from one that was written directly, whose revision other keys may share. */
 const contentType = 'text/plain; charset=utf-8; flotilla=lock';
@@ -26,7 +26,7 @@ export interface NotHeld {
   readonly type: 'not_held';
 }
 
-interface Applied {
+interface AppliedTransaction {
   readonly type: 'transaction';
   readonly succeeded: boolean;
   readonly results: readonly OperationResult[];
@@ -62,7 +62,7 @@ export class ContenderSteps {
    * Safety: a transaction has a log entry of its own. Plain puts may share one, and two contenders would then have the
    * same token.
    */
-  async enqueue(lease: LeaseId, value: Uint8Array, outdated: number | undefined): Promise<Place | Refusal> {
+  async enqueue(lease: LeaseId, value: Uint8Array, outdated: number | undefined): Promise<ContenderPosition | Refusal> {
     const { key } = this;
     for (let revision = 0; ;) {
       const applied = await this.#transact([{ key, revision }], [this.putOf(lease, value)], [{ type: 'get', key }]);
@@ -77,7 +77,10 @@ export class ContenderSteps {
   }
 
   /** The place of an earlier request, if usable. `isVerified` says that a place is known to belong to the lease. */
-  async find(lease: LeaseId, isVerified: (place: Place) => boolean): Promise<Place | Refusal | undefined> {
+  async find(
+    lease: LeaseId,
+    isVerified: (place: ContenderPosition) => boolean,
+  ): Promise<ContenderPosition | Refusal | undefined> {
     const { key } = this;
     const found = await this.#send({ type: 'read', key });
     if (found.type !== 'value') return refusalOf(found);
@@ -93,7 +96,7 @@ export class ContenderSteps {
    * Safety: a forced recovery can bring back a contender that had finished, after a later one was granted the lock. Its
    * token is then too low, so only a key of the partition's current generation counts as present.
    */
-  async presence({ key, revision }: Place): Promise<Presence | Refusal> {
+  async presence({ key, revision }: ContenderPosition): Promise<Presence | Refusal> {
     const partition = this.#ports.backend.partitionOf(key);
     const [found, now] = await Promise.all([
       this.#send({ type: 'read', key }),
@@ -112,7 +115,7 @@ export class ContenderSteps {
    * Safety: this replica served a transaction or a linearizable read of this request. So its applied state was the
    * partition's latest at some moment of the request, even if the replica has been deposed since.
    */
-  confirmLocally(place: Place, id: LeaseId, firstSince: number): Lease | undefined {
+  confirmLocally(place: ContenderPosition, id: LeaseId, firstSince: number): Lease | undefined {
     const state = this.#ports.backend.appliedRead(place.key, id);
     if (state === undefined || state.revision < firstSince) return undefined;
     const { origin, header, lease, generation, logTime } = state;
@@ -133,7 +136,7 @@ export class ContenderSteps {
    * Safety: the key is deleted only while another is before it. Once it is first, a retry of this request may have been
    * granted the lock on another node, and its client would lose the lock without knowing.
    */
-  async leave(place: Place, ahead: Iterable<Place>): Promise<'left' | 'first' | Refusal> {
+  async leave(place: ContenderPosition, ahead: Iterable<ContenderPosition>): Promise<'left' | 'first' | Refusal> {
     const { key } = this;
     for (const other of ahead) {
       const applied = await this.#transact([place, other], [this.#delete()], [{ type: 'get', key }]);
@@ -172,7 +175,11 @@ export class ContenderSteps {
     return { type: 'delete', key: this.key, conditions: unconditional };
   }
 
-  async #transact(places: readonly Place[], then: Operation[], otherwise: Operation[]): Promise<Applied | Refusal> {
+  async #transact(
+    places: readonly ContenderPosition[],
+    then: Operation[],
+    otherwise: Operation[],
+  ): Promise<AppliedTransaction | Refusal> {
     const compare = places.map(({ key, revision }): Comparison => {
       return { key, revision, exists: undefined, version: undefined, value: undefined };
     });

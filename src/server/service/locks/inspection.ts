@@ -17,11 +17,11 @@ import { namingLock } from './refusals.ts';
 export interface LockState {
   readonly type: 'lock';
   readonly name: string;
-  readonly holder: Holder | undefined;
+  readonly holder: InspectedLockHolder | undefined;
   readonly waiters: number;
 }
 
-export interface Holder {
+export interface InspectedLockHolder {
   readonly token: number;
   readonly lease: string;
   readonly key: string;
@@ -86,7 +86,7 @@ export async function listLocks(
   return { type: 'page', locks, cursor: last && formatScanCursor(whole, last.folder ?? last.key) };
 }
 
-function holderOf({ key, record }: ScanItem, prefix: Buffer): Holder {
+function holderOf({ key, record }: ScanItem, prefix: Buffer): InspectedLockHolder {
   const bytes = asBuffer(key);
   // Truncated, because a direct put can store a longer value.
   const value = asBuffer(record.value).toString('utf8', 0, lockLimits.valueBytesMax);

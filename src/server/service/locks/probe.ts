@@ -9,7 +9,7 @@ import type { ContenderQueue } from './queue.ts';
 import type { ContenderQueues } from './queues.ts';
 import { held, lagging } from './refusals.ts';
 
-export interface Probe {
+export interface LockProbe {
   readonly ports: ServicePorts;
   readonly leases: Leases;
   readonly queues: ContenderQueues;
@@ -25,7 +25,7 @@ export interface Probe {
  * Safety: the copy of the queue only suggests a holder. Linearizable reads show that its key still exists, and that the
  * caller has no key from an earlier request, which would hold the lock or have to leave the queue.
  */
-export async function probe({ ports, leases, queues, context, name, lease }: Probe): Promise<Refusal | undefined> {
+export async function probe({ ports, leases, queues, context, name, lease }: LockProbe): Promise<Refusal | undefined> {
   const options = { route: 'forward', hops: 0, deadlineAt: deadlineOf(ports, context) } as const;
   const exists = async (key: Buffer): Promise<boolean | Refusal> => {
     const found = await ports.backend.execute({ type: 'read', key }, options);

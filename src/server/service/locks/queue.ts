@@ -19,7 +19,7 @@ import { listingReader } from '../watch/listing-reader.ts';
 import type { WatchEnd, WatchSink } from '../watch/watcher.ts';
 
 /** A contender's key and the revision that created it, which is also its fencing token. */
-export interface Place {
+export interface ContenderPosition {
   readonly key: Buffer;
   readonly revision: number;
 }
@@ -93,7 +93,7 @@ export class ContenderQueue {
   }
 
   /** The key must have had this revision at some time after the copy was synced. */
-  standing({ key, revision }: Place): Standing {
+  standing({ key, revision }: ContenderPosition): Standing {
     const name = key.toString('latin1');
     if (this.#revisions.get(name) === revision) return this.#first() === name ? 'first' : 'waiting';
     return this.#newestRevision < revision ? 'unseen' : 'gone';
@@ -120,11 +120,11 @@ export class ContenderQueue {
   }
 
   /** Saves the contender's next request the check of its key. The place must be waiting. */
-  markVerified({ key }: Place): void {
+  markVerified({ key }: ContenderPosition): void {
     this.#verified.add(key.toString('latin1'));
   }
 
-  isVerified({ key, revision }: Place): boolean {
+  isVerified({ key, revision }: ContenderPosition): boolean {
     const name = key.toString('latin1');
     return this.#verified.has(name) && this.#revisions.get(name) === revision;
   }
@@ -134,7 +134,7 @@ export class ContenderQueue {
    * still exists, at the cost of a commit each. They come from both ends in turn, because the front changes quickly on
    * a busy lock, and the back when many waiters give up together.
    */
-  *ahead(place: Place): Generator<Place> {
+  *ahead(place: ContenderPosition): Generator<ContenderPosition> {
     const own = place.key.toString('latin1');
     const entries: (readonly [string, number])[] = [];
     for (const [name, revision] of this.#revisions) {

@@ -4,12 +4,12 @@ import type { Origin } from '../../../cluster/replica/outcomes.ts';
 import type { ServicePorts } from '../backend.ts';
 import { wholeRangeOf } from '../layout.ts';
 import { prefixBounds } from '../scan/merge.ts';
-import type { Place } from './queue.ts';
+import type { ContenderPosition } from './queue.ts';
 
 /** All contenders at some committed position, which may be outdated. */
 export interface TentativeQueue {
   readonly origin: Origin;
-  readonly places: readonly Place[];
+  readonly places: readonly ContenderPosition[];
 }
 
 const page = { reverse: false, keysOnly: true, limit: 16, bytesMax: 64 * 1024, stopsAtLock: true } as const;

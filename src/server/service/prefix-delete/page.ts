@@ -32,7 +32,7 @@ export interface DeletedPage {
   readonly rewritten: readonly Uint8Array[];
 }
 
-export interface StepFailure {
+export interface DeleteStepFailure {
   readonly kind: AccessKind;
   readonly outcome: KvOutcome | Refusal;
 }
@@ -50,7 +50,7 @@ export async function deletePage(
   route: PageRoute,
   page: PageToDelete,
   delegated: PageOutcomes | undefined,
-): Promise<DeletedPage | StepFailure> {
+): Promise<DeletedPage | DeleteStepFailure> {
   const listing = delegated?.listing ?? (await list(ports, route, page, ports.backend.leads(route.partition)));
   if (listing.type !== 'values') return { kind: 'read', outcome: listing };
   if (!hasKeys(listing)) return { deleted: 0, page: listing.page, rewritten: [] };

@@ -14,7 +14,7 @@ const bufferedBytesMax = 2 * 1024 * 1024;
 const inFlightBytesMax = 1024 * 1024;
 const inFlightEntriesMax = 64;
 
-interface Entry {
+interface ImportBatch {
   readonly records: ImportedKey[];
   bytes: number;
 }
@@ -22,7 +22,7 @@ interface Entry {
 export class Importer {
   readonly #options: ImporterOptions;
   /** Oldest first. */
-  readonly #buffered = new Map<PartitionId, Entry>();
+  readonly #buffered = new Map<PartitionId, ImportBatch>();
   #bufferedBytes = 0;
   #inFlightBytes = 0;
   #inFlightEntries = 0;
@@ -64,7 +64,7 @@ export class Importer {
     }
   }
 
-  async #send(partition: PartitionId, { records, bytes }: Entry): Promise<void> {
+  async #send(partition: PartitionId, { records, bytes }: ImportBatch): Promise<void> {
     await this.#waitWhile(() => this.#inFlightBytes >= inFlightBytesMax || this.#inFlightEntries >= inFlightEntriesMax);
     this.#buffered.delete(partition);
     this.#bufferedBytes -= bytes;

@@ -4,7 +4,7 @@ import { sleep, type Clock } from '../../../base/clock.ts';
 import type { RestoreResult } from '../../../core/kv/types.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import { refusal, type Refusal } from '../refusal.ts';
-import type { Blocked, RestoreBackend } from './backend.ts';
+import type { RestoreBlocked, RestoreBackend } from './backend.ts';
 
 /** Ends a restore from within the file reader's callbacks, which can only be left by throwing. */
 export class RestoreStopped extends Error {
@@ -61,7 +61,7 @@ export class RestoreSteps {
 
   async retry<Result extends { readonly type: string }>(
     partition: PartitionId,
-    call: (deadlineAt: number) => Promise<Result | Blocked>,
+    call: (deadlineAt: number) => Promise<Result | RestoreBlocked>,
   ): Promise<Result> {
     const clock = this.#clock;
     const giveUpAt = clock.monotonicMs() + stepTimeoutMs;
@@ -78,7 +78,7 @@ export class RestoreSteps {
   }
 }
 
-function isBlocked(result: { readonly type: string }): result is Blocked {
+function isBlocked(result: { readonly type: string }): result is RestoreBlocked {
   return result.type === 'blocked';
 }
 

@@ -19,7 +19,14 @@ import { hasSplitSince, wholeRangeOf } from '../layout.ts';
 import { isRefusal, type Refusal } from '../refusal.ts';
 import { partitionsOf } from './mark.ts';
 import type { ScanQuery } from './merge.ts';
-import { advancedTo, formatStepCursor, parseStepCursor, stepsLeft, type Plan, type Step } from './step-cursor.ts';
+import {
+  advancedTo,
+  formatStepCursor,
+  parseStepCursor,
+  stepsLeft,
+  type TraversalPlan,
+  type TraversalStep,
+} from './step-cursor.ts';
 
 export interface CountRequest {
   readonly range: Pick<ScanQuery, 'from' | 'to'>;
@@ -85,7 +92,7 @@ export async function countKeys(
 
 /** A partition that is not counted to its end yet. */
 interface Uncounted {
-  readonly partition: Step['partition'];
+  readonly partition: TraversalStep['partition'];
   /** The steps that were read but not added yet, in order. */
   readonly outcomes: KvOutcome[];
   /** Where the next step starts. Undefined after the last one, or a failed one. */
@@ -93,7 +100,7 @@ interface Uncounted {
   hasBegun: boolean;
 }
 
-function unread({ partition, from }: Step): Uncounted {
+function unread({ partition, from }: TraversalStep): Uncounted {
   return { partition, outcomes: [], from, hasBegun: false };
 }
 
@@ -101,10 +108,10 @@ function unread({ partition, from }: Step): Uncounted {
 async function readAhead(
   left: readonly Uncounted[],
   { scanPiecesAtOnce, scanPieceKeysMax }: ServicePorts['limits'],
-  read: (steps: readonly Step[], limit: number) => Promise<readonly KvOutcome[]>,
+  read: (steps: readonly TraversalStep[], limit: number) => Promise<readonly KvOutcome[]>,
 ): Promise<void> {
   const hasBegun = left[0]?.hasBegun === true;
-  const mayRead = (one: Uncounted): one is Uncounted & Step =>
+  const mayRead = (one: Uncounted): one is Uncounted & TraversalStep =>
     one.hasBegun === hasBegun && one.from !== undefined && one.outcomes.length < stepsAheadMax;
   const next = left.slice(0, hasBegun ? scanPiecesAtOnce : firstStepsAtOnce).filter(mayRead);
   const outcomes = await read(next, hasBegun ? scanPieceKeysMax : Math.min(firstStepKeysMax, scanPieceKeysMax));
@@ -117,7 +124,7 @@ async function readAhead(
   }
 }
 
-function planOf({ backend }: ServicePorts, query: ScanQuery): Plan {
+function planOf({ backend }: ServicePorts, query: ScanQuery): TraversalPlan {
   const layout = backend.layout();
   return { layout, partitions: partitionsOf(layout, query) };
 }
@@ -131,7 +138,7 @@ function stepsOf(ports: ServicePorts, { range, cursor, mayBeAbandoned }: CountRe
   const step = { to: range.to, reverse: false, keysOnly: true, countOnly: true, bytesMax: stepKeyBytesMax } as const;
   let hadTime = true;
   return {
-    read({ layout }: Plan, steps: readonly Step[], limit: number): Promise<readonly KvOutcome[]> {
+    read({ layout }: TraversalPlan, steps: readonly TraversalStep[], limit: number): Promise<readonly KvOutcome[]> {
       const now = clock.monotonicMs();
       const deadlineAt = (timesSteps ? now : startedAt) + timeoutMs;
       hadTime = deadlineAt - now >= timeoutMs / 2;

@@ -5,7 +5,7 @@
 import { createHash } from 'node:crypto';
 import { afterFolder, afterKey, folderOf, isEmptyRange } from '../../../core/kv/folders.ts';
 import { refusal, type Refusal } from '../refusal.ts';
-import type { Page } from './page.ts';
+import type { DeliveredPage } from './page.ts';
 import type { ScanQuery } from './merge.ts';
 
 const cursorVersion = 1;
@@ -24,7 +24,7 @@ export function formatScanCursor(query: ScanQuery, key: Uint8Array): string {
 }
 
 /** The cursor that continues `query` after a page of it. Undefined after the last page. */
-export function formatPageCursor(query: ScanQuery, { items, more, passed }: Page): string | undefined {
+export function formatPageCursor(query: ScanQuery, { items, more, passed }: DeliveredPage): string | undefined {
   if (passed !== undefined) {
     return encode(folderOf(passed, query.folding) === undefined ? cursorVersion : withinFolderVersion, query, passed);
   }

@@ -20,7 +20,7 @@ import {
   type ScanQuery,
 } from './merge.ts';
 import { PageMarker } from './page-marks.ts';
-import type { Page, PageOutcome } from './page.ts';
+import type { DeliveredPage, PageOutcome } from './page.ts';
 import { scanPorts } from './partition-reads.ts';
 
 export interface ScanRequest {
@@ -33,7 +33,7 @@ export interface ScanRequest {
   readonly isBinary?: boolean;
 }
 
-export interface PageRequest extends ScanRequest {
+export interface ScanPageRequest extends ScanRequest {
   /** The partitions that can hold keys of the range. Default: the one of its tag, or all. */
   readonly partitions?: (layout: Layout) => readonly PartitionDescriptor[];
   /** Sets `Page.mark`. */
@@ -60,7 +60,7 @@ export type ScanEvent =
  */
 export async function readPage(
   ports: ServicePorts,
-  request: PageRequest,
+  request: ScanPageRequest,
   context: RequestContext,
   memory: RequestMemory,
 ): Promise<PageOutcome> {
@@ -95,18 +95,18 @@ export async function readPage(
   }
 }
 
-type Lock = NonNullable<ScanProgress['lock']>;
+type ScanLock = NonNullable<ScanProgress['lock']>;
 
 async function fillPage(
   { limits }: ServicePorts,
-  { query, limit = limits.scanKeysDefault, mayBeEmpty = false, prefersWhole = false }: PageRequest,
+  { query, limit = limits.scanKeysDefault, mayBeEmpty = false, prefersWhole = false }: ScanPageRequest,
   source: ScanPorts,
   isLate: () => boolean,
-): Promise<Page | ({ readonly type: 'locked' } & Lock)> {
+): Promise<DeliveredPage | ({ readonly type: 'locked' } & ScanLock)> {
   const items: ScanItem[] = [];
   const progress: ScanProgress = {};
   /** The page so far, if it makes progress. */
-  const shortPage = (): Page | undefined => {
+  const shortPage = (): DeliveredPage | undefined => {
     const passed = mayBeEmpty ? progress.passed : undefined;
     return items.length > 0 || passed !== undefined ? { type: 'page', items, more: true, passed } : undefined;
   };
@@ -182,7 +182,7 @@ function isOvertaken(error: unknown, { backend }: ServicePorts, layout: Layout):
 }
 
 /** Throws a ScanFailure if the key is still locked at the deadline. */
-async function waitForKey(source: ScanPorts, { partition, key }: Lock): Promise<void> {
+async function waitForKey(source: ScanPorts, { partition, key }: ScanLock): Promise<void> {
   const range = { from: key, to: successor(key), reverse: false, keysOnly: true, limit: 1, bytesMax: 0 };
   const outcome = await source.read(partition, range);
   if (outcome.type !== 'values') throw new ScanFailure(outcome);

@@ -28,7 +28,7 @@ import type { ScanPosition } from '../../../core/kv/range-comparisons.ts';
 import type { Layout } from '../layout.ts';
 import { clusterTag } from '../watch/cursor.ts';
 
-export interface Mark extends KeyBounds {
+export interface ScanMark extends KeyBounds {
   /** The issuer's `clusterTag`. The same positions could exist in the logs of another cluster. */
   readonly cluster: number;
   readonly positions: readonly ScanPosition[];
@@ -39,7 +39,7 @@ export interface Mark extends KeyBounds {
 const bootstrapVersion = 1;
 const splitVersion = 2;
 
-export function formatMark({ from, to, cluster, positions, partitions }: Mark): string {
+export function formatMark({ from, to, cluster, positions, partitions }: ScanMark): string {
   const writer = new ByteWriter()
     .u8(partitions === undefined ? bootstrapVersion : splitVersion)
     .u32(from.length)
@@ -56,7 +56,7 @@ export function formatMark({ from, to, cluster, positions, partitions }: Mark): 
 }
 
 /** Undefined if the text is malformed. */
-export function parseMark(text: string): Mark | undefined {
+export function parseMark(text: string): ScanMark | undefined {
   const bytes = Buffer.from(text, 'base64url');
   const hasIds = bytes[0] === splitVersion;
   if (bytes.toString('base64url') !== text || (bytes[0] !== bootstrapVersion && !hasIds)) return undefined;
@@ -100,7 +100,7 @@ export function partitionsOfKey(layout: Layout, key: Uint8Array): readonly Parti
 }
 
 /** The value of `Mark.partitions` for these. Spread it into a mark. */
-export function idsOf(partitions: readonly PartitionDescriptor[]): Pick<Mark, 'partitions'> {
+export function idsOf(partitions: readonly PartitionDescriptor[]): Pick<ScanMark, 'partitions'> {
   return partitions.some(({ parent }) => parent !== undefined) ? { partitions: partitions.map(({ id }) => id) } : {};
 }
 

@@ -34,7 +34,7 @@ import type { SharedOutcomes } from '../../../cluster/routing/shared-read-messag
 import { afterFolder, afterKey, folderOf, isEmptyRange, isInFolder } from '../../../core/kv/folders.ts';
 import type { Folding, KeyRange, KeyValue, RangePage } from '../../../core/kv/types.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
-import type { KeyBounds } from '../access.ts';
+import type { AccessBounds } from '../access.ts';
 import { KeyHeap } from './key-heap.ts';
 
 /** The keys with `from` <= key < `to` in byte order. Without `to` there is no upper bound. */
@@ -188,7 +188,7 @@ export async function* scan(
  * A page must fit in a frame: half of it is for keys and values, and a quarter for their metadata. A larger value is
  * sent alone, and the configuration rules ensure that it fits.
  */
-function pageSize({ partitions, limits, frameBytesMax }: ScanPorts, wanted: number): PageSize {
+function pageSize({ partitions, limits, frameBytesMax }: ScanPorts, wanted: number): ScanPageSize {
   const even = wanted / partitions.length;
   const share = Math.ceil(Math.min(wanted, even + shareDeviations * Math.sqrt(even))) + spareKeys;
   const keysInFrame = Math.floor(frameBytesMax / 4 / (limits.contentTypeBytesMax + valueFieldsBytes));
@@ -240,9 +240,9 @@ async function readAhead(streams: readonly Stream[], { ports, oversized, bytesMa
   if (failed !== undefined) throw failed.reason;
 }
 
-type PageSize = Pick<KeyRange, 'limit' | 'bytesMax'> & { readonly limitMax: number };
+type ScanPageSize = Pick<KeyRange, 'limit' | 'bytesMax'> & { readonly limitMax: number };
 
-interface StreamOptions extends PageSize {
+interface StreamOptions extends ScanPageSize {
   readonly ports: ScanPorts;
   readonly wanted: number;
   readonly progress: ScanProgress;
@@ -415,6 +415,6 @@ function startingAfter(range: KeyRange, key: Uint8Array, listed: Buffer | undefi
   return listed !== undefined && isInFolder(key, listed) ? afterFolder(range, listed) : afterKey(range, key);
 }
 
-export function prefixBounds(prefix: Uint8Array): KeyBounds {
+export function prefixBounds(prefix: Uint8Array): AccessBounds {
   return { from: prefix, to: prefixEnd(prefix) };
 }

@@ -5,8 +5,8 @@ import type { ChangePoint } from '../../../cluster/replica/change-log.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { ServicePorts } from '../backend.ts';
 import type { Layout } from '../layout.ts';
-import type { Page, ReadSpan } from './page.ts';
-import { clusterTagOf, idsOf, partitionsOf, type Mark } from './mark.ts';
+import type { DeliveredPage, ReadSpan } from './page.ts';
+import { clusterTagOf, idsOf, partitionsOf, type ScanMark } from './mark.ts';
 import type { ScanPorts, ScanQuery } from './merge.ts';
 
 /** No generation is 0, so a comparison with this position fails. */
@@ -30,7 +30,7 @@ export class PageMarker {
     };
   }
 
-  markOf(ports: ServicePorts, layout: Layout, query: ScanQuery, page: Page): Mark {
+  markOf(ports: ServicePorts, layout: Layout, query: ScanQuery, page: DeliveredPage): ScanMark {
     const expiries = new Map<PartitionId, number>();
     for (const { key, record } of page.items) {
       if (record.expiresAt === 0) continue;
@@ -48,14 +48,14 @@ export class PageMarker {
 }
 
 /** The part of `query` before the page's cursor. So the marks of successive pages leave no gap. */
-function coveredBy(page: Page, query: ScanQuery): KeyBounds {
+function coveredBy(page: DeliveredPage, query: ScanQuery): KeyBounds {
   const { from, to, reverse } = query;
   const rest = restAfter(page, query);
   if (rest === undefined || isEmptyRange(rest)) return { from, to };
   return reverse ? { from: rest.to ?? from, to } : { from, to: rest.from };
 }
 
-function restAfter({ items, more, passed }: Page, query: ScanQuery): ScanQuery | undefined {
+function restAfter({ items, more, passed }: DeliveredPage, query: ScanQuery): ScanQuery | undefined {
   if (passed !== undefined) return afterKey(query, passed);
   const last = more ? items.at(-1) : undefined;
   return last && (last.folder === undefined ? afterKey(query, last.key) : afterFolder(query, last.folder));

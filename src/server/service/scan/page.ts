@@ -3,24 +3,24 @@ import type { ChangePoint } from '../../../cluster/replica/change-log.ts';
 import type { KvOutcome } from '../../../cluster/routing/requests.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { Refusal } from '../refusal.ts';
-import type { Mark } from './mark.ts';
+import type { ScanMark } from './mark.ts';
 import type { ScanItem } from './merge.ts';
 
-export interface Page {
+export interface DeliveredPage {
   readonly type: 'page';
   readonly items: readonly ScanItem[];
   /** The range may have keys after the last item.  */
   readonly more: boolean;
   /** Set if the page ends among expired keys. The next one starts after this key. */
   readonly passed?: Uint8Array | undefined;
-  readonly mark?: Mark;
+  readonly mark?: ScanMark;
   /** With `mark`: the page comes from a single read of one partition. */
   readonly isOneRead?: boolean;
   /** With `mark`: where each partition was read. */
   readonly spans?: ReadSpans;
 }
 
-export type PageOutcome = Page | { readonly type: 'failed'; readonly outcome: KvOutcome } | Refusal;
+export type PageOutcome = DeliveredPage | { readonly type: 'failed'; readonly outcome: KvOutcome } | Refusal;
 
 /** The positions of a page's first and last read from one partition. */
 export interface ReadSpan {

@@ -27,7 +27,7 @@ export interface StepPosition {
   readonly begun: readonly { readonly to: number; readonly after: Uint8Array }[];
 }
 
-export interface Step {
+export interface TraversalStep {
   readonly partition: PartitionDescriptor;
   readonly from: Buffer;
 }
@@ -44,7 +44,7 @@ export function stepsLeft(
   partitions: readonly PartitionDescriptor[],
   query: ScanQuery,
   { hash, begun }: StepPosition,
-): readonly Step[] {
+): readonly TraversalStep[] {
   return partitions
     .filter(({ to }) => to >= hash)
     .map((partition) => {
@@ -68,7 +68,7 @@ export function advancedTo(
 
 /** `partitions` are those that can hold keys of the query in `layout`. */
 export function formatStepCursor(
-  { layout, partitions }: Plan,
+  { layout, partitions }: TraversalPlan,
   query: ScanQuery,
   { hash, begun }: StepPosition,
 ): string {
@@ -80,13 +80,13 @@ export function formatStepCursor(
 }
 
 /** The partitions that a request works through. */
-export interface Plan {
+export interface TraversalPlan {
   readonly layout: Layout;
   readonly partitions: readonly PartitionDescriptor[];
 }
 
 export function parseStepCursor(
-  { layout, partitions }: Plan,
+  { layout, partitions }: TraversalPlan,
   query: ScanQuery,
   cursor: string,
 ): StepPosition | Refusal {

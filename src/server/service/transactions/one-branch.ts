@@ -19,10 +19,10 @@ export interface OtherBranch {
 }
 
 /** Makes attempts until one ends. It reports `other_branch` only if time is left for another. */
-type Run = (transaction: SpanningTransaction) => Promise<KvOutcome | OtherBranch>;
+type RunAttempts = (transaction: SpanningTransaction) => Promise<KvOutcome | OtherBranch>;
 
 /** Ends as too large if the branch that was just found to run reads too much, or if both do. */
-export async function runEitherBranch(transaction: SpanningTransaction, run: Run): Promise<KvOutcome> {
+export async function runEitherBranch(transaction: SpanningTransaction, run: RunAttempts): Promise<KvOutcome> {
   const whole = await run(transaction);
   if (whole.type !== 'other_branch' && (!isTooLarge(whole) || transaction.localRanges === undefined)) return whole;
   let previous: KvOutcome | OtherBranch | undefined;

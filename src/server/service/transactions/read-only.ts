@@ -14,7 +14,7 @@
  * A single partition needs one collection, because its leader reads all keys at one applied index. If they differ
  * from the local ones, the transaction is serialized at that index, so its ranges are validated again afterwards.
  */
-import type { Observation } from '../../../cluster/replica/outcomes.ts';
+import type { ObservedVersions } from '../../../cluster/replica/outcomes.ts';
 import type { KvOutcome, RequestOptions } from '../../../cluster/routing/requests.ts';
 import { anyCommand } from '../../../core/kv/commands/table.ts';
 import { transactionReadBytesMax, type TransactionCommand } from '../../../core/kv/commands/transaction.ts';
@@ -45,7 +45,7 @@ export async function readWithoutLocks(
   const isAlone = shares.length === 1;
   // The limit of two-phase commit, divided evenly as among parallel prepares.
   const readBytesMax = Math.floor(Math.min(transactionReadBytesMax, limits.commandBytesMax / 2) / shares.length);
-  let observations = shares.map(({ partition, transaction }): Observation | undefined =>
+  let observations = shares.map(({ partition, transaction }): ObservedVersions | undefined =>
     isAlone && validate === undefined ? undefined : backend.observe(partition, anyCommand.keys(transaction)),
   );
   for (let collections = 0; collections < collectionsMax; collections += 1) {

@@ -33,7 +33,7 @@ export interface CommitAttempt extends SpanningTransaction {
   readonly timeoutMs: number;
 }
 
-type Done = Extract<KvOutcome, { type: 'done' }>;
+type DoneOutcome = Extract<KvOutcome, { type: 'done' }>;
 
 /** The attempt has not committed and never will. `outcome` is the response if no time is left for another. */
 export interface Retry {
@@ -43,10 +43,10 @@ export interface Retry {
   readonly lockedKey?: Uint8Array | undefined;
 }
 
-interface Prepared {
+interface PrepareSuccess {
   readonly type: 'share';
   readonly share: PreparedShare;
-  readonly outcome: Done;
+  readonly outcome: DoneOutcome;
   readonly tookMs: number;
 }
 
@@ -120,7 +120,7 @@ export class CommitSteps {
     { shares, onlyBranch, timeoutMs: timeoutMsMax, deadlineAt, failOnStall, account }: CommitAttempt,
     share: TransactionShare,
     step: Pick<Prepare, 'id' | 'readBytesMax' | 'waits' | 'request'>,
-  ): Promise<Prepared | KvOutcome | Retry> {
+  ): Promise<PrepareSuccess | KvOutcome | Retry> {
     const { clock } = this.ports;
     const sentAt = clock.monotonicMs();
     const leftMs = Math.max(0, Math.ceil(deadlineAt - sentAt));

@@ -11,17 +11,17 @@ import type { Clock } from '../../../base/clock.ts';
 import { bytesToEncode } from '../memory-budget.ts';
 import type { Watcher } from './watcher.ts';
 
-type Limits = Pick<WatchConfig, 'bufferBytesMax' | 'buffersBytesMax'>;
+type WatchBufferLimits = Pick<WatchConfig, 'bufferBytesMax' | 'buffersBytesMax'>;
 
 /** A watcher that may have queued events, and how long its reader has taken nothing. */
-interface Holder {
+interface BufferHolder {
   sentBytes: number;
   progressAt: number;
   /** Checks without progress. Input and output run between two of them, so a blocked event loop counts once. */
   idleChecks: number;
 }
 
-interface Waiter {
+interface BufferWaiter {
   readonly promise: Promise<void>;
   readonly wake: () => void;
 }
@@ -55,12 +55,12 @@ function bytesOfEvent(change: Change): number {
 
 export class WatchBuffers {
   readonly #clock: Clock;
-  readonly #limits: Limits;
+  readonly #limits: WatchBufferLimits;
   /** Includes watchers that have ended, until their connections have flushed or closed. */
-  readonly #holders = new Map<Watcher, Holder>();
+  readonly #holders = new Map<Watcher, BufferHolder>();
   /** The size of the event that a watcher was last refused. */
   readonly #wanted = new WeakMap<Watcher, number>();
-  readonly #waiters = new Map<Watcher, Waiter>();
+  readonly #waiters = new Map<Watcher, BufferWaiter>();
   readonly #reservations = new Map<Watcher, { readonly bytes: number; readonly untilMs: number }>();
   /** As last measured, with the reservations. */
   #usedBytes = 0;
@@ -70,7 +70,7 @@ export class WatchBuffers {
   #isContended = false;
   #isChecking = false;
 
-  constructor(clock: Clock, limits: Limits) {
+  constructor(clock: Clock, limits: WatchBufferLimits) {
     this.#clock = clock;
     this.#limits = limits;
   }

@@ -26,7 +26,7 @@ export interface FeedOptions {
   readonly onFinished: () => void;
 }
 
-type Changes = Extract<ChangesOutcome, { type: 'changes' }>;
+type FeedChanges = Extract<ChangesOutcome, { type: 'changes' }>;
 
 /** Polls of the leader are short, because the local replica is not read while a frozen leader holds one open. */
 const leaderPollMs = 500;
@@ -163,7 +163,7 @@ export class Feed {
     this.#filter.narrow(this.#watchers, this.#position.index);
   }
 
-  #isLarge(found: Changes): boolean {
+  #isLarge(found: FeedChanges): boolean {
     return found.entries.length > 0 && this.#watchers.size * deliveryCost(found) >= pacedCostMin;
   }
 
@@ -174,7 +174,7 @@ export class Feed {
    * Safety: this only moves watchers ahead of the feed, by changes that are complete for their keys. The feed's position
    * stays, so a watcher that joins meanwhile skips nothing. A page with a split is left to `#deliver`.
    */
-  async #deliverInTurns(found: Changes, filter: Filter): Promise<void> {
+  async #deliverInTurns(found: FeedChanges, filter: Filter): Promise<void> {
     const { partition, buffers, takeSchedulerTurn } = this.#options;
     const unserved = this.#filter.accept(filter);
     if (unserved === undefined || this.#hasSplit(found)) return;
@@ -191,7 +191,7 @@ export class Feed {
     }
   }
 
-  #hasSplit({ lineage }: Changes): boolean {
+  #hasSplit({ lineage }: FeedChanges): boolean {
     return lineage?.children.some(({ index }) => index > this.#position.index) === true;
   }
 
@@ -199,7 +199,7 @@ export class Feed {
    * Safety: the position advances last. A watcher that the poll did not serve, or whose buffer is full, leaves the feed
    * first, and so skips nothing.
    */
-  #deliver(found: Changes, filter: Filter): void {
+  #deliver(found: FeedChanges, filter: Filter): void {
     const { entries, through, lineage } = found;
     const { partition, buffers } = this.#options;
     const unserved = this.#filter.accept(filter);
@@ -303,6 +303,6 @@ export class Feed {
 }
 
 /** For one watcher, if all the changes concern it. */
-function deliveryCost({ entries }: Changes): number {
+function deliveryCost({ entries }: FeedChanges): number {
   return 1 + Math.floor(entries.reduce((sum, { changes }) => sum + changes.length, 0) / eventsPerCost);
 }

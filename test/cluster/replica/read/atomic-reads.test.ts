@@ -1,6 +1,6 @@
 /** A partition's share of a read-only transaction, and whether its keys have changed since an earlier observation. */
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import type { Observation } from '../../../../src/cluster/replica/outcomes.ts';
+import type { ObservedVersions } from '../../../../src/cluster/replica/outcomes.ts';
 import { KeyLockQueue } from '../../../../src/cluster/replica/write/lock-queue.ts';
 import type { Command } from '../../../../src/core/kv/commands/table.ts';
 import { batch, del, get, put, touch } from '../../../core/kv/partition.ts';
@@ -19,14 +19,14 @@ async function started(limits: Parameters<typeof World.start>[1] = {}): Promise<
   return world;
 }
 
-async function collect(world: World, previous?: Observation): Promise<Asked> {
+async function collect(world: World, previous?: ObservedVersions): Promise<Asked> {
   const share = { type: 'transaction', compare: [], then: keys.map((key) => get(key)), otherwise: [] } as const;
   const asked = world.read('n1', { type: 'collect', share, readBytesMax: 1000, previous });
   await world.settle();
   return asked;
 }
 
-function observe(world: World, names = keys): Observation | undefined {
+function observe(world: World, names = keys): ObservedVersions | undefined {
   return world.node('n1').observe(names.map((key) => Buffer.from(key)));
 }
 

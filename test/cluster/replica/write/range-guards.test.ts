@@ -1,7 +1,7 @@
 /** Which entries after a write's first check keep its guard from passing. */
 import { expect, test, vi } from 'vitest';
 import { checkedBytesMax } from '../../../../src/cluster/replica/read/range-checks.ts';
-import type { Guard } from '../../../../src/cluster/replica/write/conditions.ts';
+import type { AppendGuard } from '../../../../src/cluster/replica/write/conditions.ts';
 import { guardComparisonsMax, RangeGuards } from '../../../../src/cluster/replica/write/range-guards.ts';
 import { encodeCommand, stampCommand } from '../../../../src/core/kv/command.ts';
 import type { Operation } from '../../../../src/core/kv/commands/operation.ts';
@@ -38,7 +38,7 @@ function guarded(commands: readonly Command[], { logTime = 1000, copies = 1, has
   const range = { ...prefixBounds(Buffer.from('r/')), ...point, expiresAt: 2000 };
   const ranges = Array.from({ length: copies }, () => range);
   if (hasSecondRange) ranges.push({ ...range, ...prefixBounds(Buffer.from('s/')), expiresAt: 1500 });
-  let guard!: Guard;
+  let guard!: AppendGuard;
   guards.check({ ranges }, { deadlineAt: 1, answer: () => undefined }, (given) => (guard = given));
   return { guard, raft, failures };
 }

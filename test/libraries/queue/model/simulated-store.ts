@@ -4,7 +4,7 @@
  */
 import { EventEmitter, on } from 'node:events';
 import type { Store } from '../../../../src/client/connect.ts';
-import type { KeyRange, StoredEntry } from '../../../../src/libraries/queue/jobs/port.ts';
+import type { QueueKeyRange, StoredEntry } from '../../../../src/libraries/queue/jobs/port.ts';
 import type { Random } from '../../../../src/simulator/random.ts';
 
 export interface Commit {
@@ -18,7 +18,7 @@ interface Row extends StoredEntry {
   readonly revision: number;
 }
 
-interface Listing extends KeyRange {
+interface Listing extends QueueKeyRange {
   readonly after?: string;
   readonly limit?: number;
 }

@@ -4,7 +4,7 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { defaults } from '../../../../src/config/config.ts';
 import { ConnectionAccount } from '../../../../src/server/http/server/connection-account.ts';
 import { workOf } from '../../../../src/server/http/server/request-work.ts';
-import type { Step } from '../../../../src/cluster/scheduler/step-queue.ts';
+import type { ScheduledStep } from '../../../../src/cluster/scheduler/step-queue.ts';
 import { anonymous } from '../../../../src/server/service/access.ts';
 import { send } from '../http-client.ts';
 import { startFront } from '../start-front.ts';
@@ -57,7 +57,7 @@ describe.each([true, false])('a request that must wait, with the fast path %s', 
     onTestFinished(() => front.close());
     const time = { nowMs: 0 };
     front.node.nowMs = () => time.nowMs;
-    const steps: Step[] = [];
+    const steps: ScheduledStep[] = [];
     vi.spyOn(front.scheduler.requests, 'maybeStart').mockReturnValue(false);
     vi.spyOn(front.scheduler.requests, 'wait').mockImplementation((step) => void steps.push(step));
     const waiting = () => vi.waitUntil(() => steps.shift(), 10_000);

@@ -1,6 +1,6 @@
 /** Which labels a member asks for over several starts, and what it logs. */
 import { describe, expect, test } from 'vitest';
-import { editedLabels, type Labels } from '../../../../src/cluster/addresses/label-edits.ts';
+import { editedLabels, type DescriptorLabels } from '../../../../src/cluster/addresses/label-edits.ts';
 import { LiveMap } from '../../../../src/cluster/map/live-map.ts';
 import { buildPartitionMap } from '../../../../src/cluster/map/partition-map.ts';
 import { loadConfiguration, type Flag } from '../../../../src/config/configuration.ts';
@@ -9,16 +9,19 @@ import { reviewLabels } from '../../../../src/server/node/lifecycle/own-labels.t
 import type { StoredLabels } from '../../../../src/storage/directory/identity.ts';
 import { founders } from '../quarantine/identities.ts';
 
-const listWith = (labels: Labels) => ({ ...founders, nodes: founders.nodes.map((node) => ({ ...node, labels })) });
+const listWith = (labels: DescriptorLabels) => ({
+  ...founders,
+  nodes: founders.nodes.map((node) => ({ ...node, labels })),
+});
 const [changed, differs, keeps, editedList] = [/have changed/, /applyLabels=true/, /keeps recorded/, /Undo/].map(
   (pattern): unknown => expect.stringMatching(pattern),
 );
 
 /** Returns a function that starts the member. Its record never changes, as if nothing had settled yet. */
-function member(recorded: Labels) {
+function member(recorded: DescriptorLabels) {
   const map = new LiveMap(buildPartitionMap(listWith(recorded)));
   let stored: StoredLabels | undefined;
-  return (labels?: Labels, { isNew = false, applyLabels = false, listed = recorded } = {}) => {
+  return (labels?: DescriptorLabels, { isNew = false, applyLabels = false, listed = recorded } = {}) => {
     const messages: unknown[] = [];
     const log = (_fields: unknown, message?: unknown) => void messages.push(message);
     const config = { nodeId: 'n1', labels: labels ?? {}, applyLabels, bootstrap: listWith(listed) };

@@ -2,7 +2,7 @@
 import { beforeEach, expect, test } from 'vitest';
 import { loadTables } from '../../../../src/server/service/diagnosis/load-tables.ts';
 import { callsRpc } from '../../../../src/server/service/diagnosis/messages.ts';
-import { RecentCalls, type Measure, type Usage } from '../../../../src/server/service/diagnosis/recent-calls.ts';
+import { RecentCalls, type Measure, type CallUsage } from '../../../../src/server/service/diagnosis/recent-calls.ts';
 import { sumOf } from '../../../../src/server/service/diagnosis/samples.ts';
 import { seededRandom } from '../../../seed.ts';
 
@@ -17,7 +17,7 @@ beforeEach(() => {
 
 const from = (client: string, tokenId = '') => ({ caller: { tokenId, address: '10.0.0.1', client } });
 
-function call(name: string, more: Partial<Usage> = {}): Usage<Uint8Array> {
+function call(name: string, more: Partial<CallUsage> = {}): CallUsage<Uint8Array> {
   const amounts = { calls: 1, read: 0, written: 0, cost: 1, refusals: 0, watches: 0, transactionKeys: 0 };
   return { caller: from('app').caller, operation: 'get', target: 'key', ...amounts, ...more, name: Buffer.from(name) };
 }

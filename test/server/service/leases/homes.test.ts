@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { PartitionId } from '../../../../src/core/ports/ids.ts';
 import { Homes } from '../../../../src/server/service/leases/homes.ts';
-import type { Records } from '../../../../src/server/service/leases/partitions.ts';
+import type { LeaseRecordsRead } from '../../../../src/server/service/leases/partitions.ts';
 import { refusal } from '../../../../src/server/service/refusal.ts';
 import { noLeader, scriptedPorts } from '../scripted-ports.ts';
 
@@ -13,7 +13,9 @@ function startHomes() {
     const tried: number[] = [];
     await homes.grant(5000, (home) => {
       tried.push(home);
-      return Promise.resolve(isRefused ? refusal('no_leader', 'none') : ({ type: 'records' } as unknown as Records));
+      return Promise.resolve(
+        isRefused ? refusal('no_leader', 'none') : ({ type: 'records' } as unknown as LeaseRecordsRead),
+      );
     });
     return tried;
   };

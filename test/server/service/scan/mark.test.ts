@@ -3,7 +3,7 @@ import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { rangesMax } from '../../../../src/api/limits.ts';
 import { defaults } from '../../../../src/config/config.ts';
-import { formatMark, parseMark, type Mark } from '../../../../src/server/service/scan/mark.ts';
+import { formatMark, parseMark, type ScanMark } from '../../../../src/server/service/scan/mark.ts';
 import type { ScanPorts } from '../../../../src/server/service/scan/merge.ts';
 import { PageMarker } from '../../../../src/server/service/scan/page-marks.ts';
 import { noLeader, p1, p2, scriptedPorts } from '../scripted-ports.ts';
@@ -11,7 +11,7 @@ import { noLeader, p1, p2, scriptedPorts } from '../scripted-ports.ts';
 const options = { numRuns: 500 };
 const bytes = fc.uint8Array({ maxLength: 40 }).map((array) => Buffer.from(array));
 const number = fc.oneof(fc.nat(300), fc.maxSafeNat());
-const marks: fc.Arbitrary<Mark> = fc.record({
+const marks: fc.Arbitrary<ScanMark> = fc.record({
   from: bytes,
   to: fc.option(bytes, { nil: undefined }),
   cluster: fc.nat(2 ** 32 - 1),

@@ -1,6 +1,6 @@
 /** A transaction without locks is serialized at its last collection, so its ranges must hold until then. */
 import { expect, test } from 'vitest';
-import type { Collected, Observation } from '../../../../src/cluster/replica/outcomes.ts';
+import type { Collected, ObservedVersions } from '../../../../src/cluster/replica/outcomes.ts';
 import { readWithoutLocks } from '../../../../src/server/service/transactions/read-only.ts';
 import { Transactions } from '../../../../src/server/service/transactions/transactions.ts';
 import { clientContext } from '../../../../src/simulator/workload/context.ts';
@@ -20,7 +20,7 @@ test.each([
     collects += 1;
     return { ...prepared, collected: { isUnchanged: collects > partitions.length } as Collected };
   };
-  const outcome = await readWithoutLocks(scriptedPorts(collect, { observe: () => ({}) as Observation }), {
+  const outcome = await readWithoutLocks(scriptedPorts(collect, { observe: () => ({}) as ObservedVersions }), {
     shares: partitions.map((partition) => ({ partition, transaction, positions: { then: [0], otherwise: [] } })),
     validate: () => Promise.resolve({ type: 'compared', holds: collects === 0 }),
     options: { route: 'forward', hops: 0, deadlineAt: Infinity },

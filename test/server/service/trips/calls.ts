@@ -5,7 +5,7 @@ import type { PutOperation } from '../../../../src/core/kv/commands/put.ts';
 import { unconditional } from '../../../../src/core/kv/types.ts';
 import type { KvService, MarkOptions } from '../../../../src/server/service/kv-service.ts';
 import { RequestMemory } from '../../../../src/server/service/memory-budget.ts';
-import type { Page } from '../../../../src/server/service/scan/page.ts';
+import type { DeliveredPage } from '../../../../src/server/service/scan/page.ts';
 import type { WatchTarget } from '../../../../src/server/service/watch/cursor.ts';
 import type { WatchSink } from '../../../../src/server/service/watch/watcher.ts';
 import { outcomeOf, prefixQuery } from '../../../../src/simulator/workload/client.ts';
@@ -56,7 +56,12 @@ export function fill(kv: KvService, prefix: string, count: number): Promise<void
   return batch(kv, keysUnder(prefix, count).map(putOf), 'put');
 }
 
-export function scanPage(kv: KvService, prefix: string, limit: number, options: MarkOptions = {}): Promise<Page> {
+export function scanPage(
+  kv: KvService,
+  prefix: string,
+  limit: number,
+  options: MarkOptions = {},
+): Promise<DeliveredPage> {
   const request = { query: prefixQuery(Buffer.from(prefix)), limit, ...options };
   return expectType('page', kv.scanPage(request, context, new RequestMemory(kv.memory)));
 }

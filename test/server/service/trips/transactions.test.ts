@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { KvService } from '../../../../src/server/service/kv-service.ts';
-import { formatMark, type Mark } from '../../../../src/server/service/scan/mark.ts';
+import { formatMark, type ScanMark } from '../../../../src/server/service/scan/mark.ts';
 import { commit, fill, getOf, keysUnder, putOf, scanPage } from './calls.ts';
 import { startTripCounter } from './harness.ts';
 
@@ -9,7 +9,7 @@ const tripsOf = await startTripCounter();
 async function markOfTenKeys(kv: KvService, prefix: string): Promise<string> {
   await fill(kv, prefix, 10);
   const { mark } = await scanPage(kv, prefix, 100, { marked: true });
-  return formatMark(mark as Mark);
+  return formatMark(mark as ScanMark);
 }
 
 describe('round trips of transactions', () => {

@@ -20,7 +20,7 @@ interface CommitClock {
   missing: number;
 }
 
-interface Link {
+interface CommitLink {
   readonly type: 'precedes_commit' | 'follows_commit';
   readonly index: number;
   readonly commit: CommitClock;
@@ -29,7 +29,7 @@ interface Link {
 interface LinkedLog {
   readonly place: number;
   /** In log order. */
-  readonly links: Link[];
+  readonly links: CommitLink[];
   /** The number of links that were followed. */
   followed: number;
   /** What precedes the next link. */
@@ -69,7 +69,7 @@ export class CommitClocks {
 }
 
 /** A participant's share precedes the commit only by its prepare. The home's entry is the commit. */
-function linksOf({ index, begunBy, isFinish }: HeldPart, commit: CommitClock): readonly Link[] {
+function linksOf({ index, begunBy, isFinish }: HeldPart, commit: CommitClock): readonly CommitLink[] {
   return [
     { type: 'precedes_commit', index: isFinish ? begunBy : index, commit },
     { type: 'follows_commit', index, commit },
@@ -80,7 +80,7 @@ function linksOf({ index, begunBy, isFinish }: HeldPart, commit: CommitClock): r
 function maybeAdvance(log: LinkedLog): boolean {
   const { place, links, known, followed: followedBefore } = log;
   for (; log.followed < links.length; log.followed += 1) {
-    const { type, index, commit } = links[log.followed] as Link;
+    const { type, index, commit } = links[log.followed] as CommitLink;
     if (type === 'precedes_commit') {
       known[place] = index;
       merge(commit.known, known);

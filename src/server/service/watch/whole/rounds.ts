@@ -25,7 +25,7 @@ export interface RoundsPorts {
 /** Undefined if the leader has not responded. */
 type LeaderPoint = Promise<ChangePoint | undefined>;
 
-interface SharedRequest {
+interface SharedPointRequest {
   readonly point: LeaderPoint;
   /** Safety: a watcher may join only a request that has not begun. */
   hasBegun: boolean;
@@ -35,7 +35,7 @@ interface SharedRequest {
 type RoundGoals = ReadonlyMap<PartitionId, ChangePoint | undefined>;
 
 interface SharedRound {
-  readonly requests: readonly SharedRequest[];
+  readonly requests: readonly SharedPointRequest[];
   /** Resolves once each feed has reached its goal, or has failed to. */
   readonly goals: Promise<RoundGoals>;
 }
@@ -43,7 +43,7 @@ interface SharedRound {
 export class Rounds {
   readonly #ports: RoundsPorts;
   /** The latest request, by partition and `rangeName`. */
-  readonly #requests = new Map<string, SharedRequest>();
+  readonly #requests = new Map<string, SharedPointRequest>();
   /** The latest round, by `rangeName`. */
   readonly #rounds = new Map<string, SharedRound>();
 
@@ -113,11 +113,11 @@ export class Rounds {
     }
   }
 
-  #share(partition: PartitionId, keys: KeyBounds): SharedRequest {
+  #share(partition: PartitionId, keys: KeyBounds): SharedPointRequest {
     const name = `${partition} ${rangeName(keys)}`;
     const latest = this.#requests.get(name);
     if (latest?.hasBegun === false) return latest;
-    const request: SharedRequest = {
+    const request: SharedPointRequest = {
       hasBegun: false,
       point: Promise.resolve(latest?.point)
         .then(() => {
