@@ -1,24 +1,41 @@
 /**
- * Every place where a write can wait, and its way from `Replica.submit` to the Raft log.
+ * Where a write can wait, and its way from `Replica.submit` to the Raft log.
  *
- * A write has one deadline, which its request's timeout sets. Before it reaches its leader, it can wait until then for a
- * turn of the scheduler, for a leader to become known (`routing/router.ts`, at most `limits.leaderWaitMsMax`), and for the
- * link to that leader (`routing/forward-turns.ts`). On the leader, it passes these stages:
+ * A write's deadline starts once its body has been read. Until then it can wait in `server/http/`:
  *
- * | Stage      | The write waits                             | For at most                          | And then   |
- * |------------|---------------------------------------------|--------------------------------------|------------|
- * | Ranges     | while its `ifUnchanged` is checked          | its time                             | is refused |
- * | Split      | if it would outrun the copy of a split      | half of its time, or 2 s if less     | goes on    |
- * | Catch-up   | if it would outrun a lagging follower       | half of its time, or 2 s if less     | goes on    |
- * | Fair share | behind other writes, while the node is full | its time, less up to 500 ms          | is refused |
- * | Prefetch   | while another thread reads its keys         | half of its time                     | goes on    |
- * | Key locks  | while a transaction has locked one of them  | its time, less what a commit needs   | is refused |
- * | Append     | for the next turn, a cut or a split's end   | the pause that the cut or split sets | is checked |
+ * | The write waits                           | For at most                                             | And then   |
+ * |-------------------------------------------|---------------------------------------------------------|------------|
+ * | behind earlier requests of its connection | as long as they take                                    | goes on    |
+ * | for a turn of the scheduler               | 15 s, or 3/4 of the client's timeout, which it shortens | is refused |
+ * | for its body to arrive                    | 30 s (`limits.receiveTimeoutMs`)                        | is refused |
+ * | for a turn to parse a large body          | 10 s                                                    | goes on    |
  *
- * "Its time" is what is left until the deadline when it reaches the stage. A refused write was not applied. The fair share
- * also refuses earlier if the disk is slow or has stalled, and each stage's file has the details. The commands that a
- * replica proposes by itself, such as sweeps, enter at the append. Once in the log, a write waits for its commit until its
- * deadline, and its outcome is then unknown (`proposals.ts`).
+ * From there on, "its time" is what is left until the deadline. On the way to its leader (`routing/router.ts`):
+ *
+ * | The write waits                           | For at most                                             | And then   |
+ * |-------------------------------------------|---------------------------------------------------------|------------|
+ * | for its lease's stub, which is a write    | its time                                                | is refused |
+ * | for a leader to be elected                | its time, or `limits.leaderWaitMsMax` if less           | is refused |
+ * | for a leadership transfer or a split      | its time                                                | is refused |
+ * | for the link to a leader on another node  | its time, less up to 500 ms                             | is refused |
+ *
+ * On the leader, it passes the stages of this file:
+ *
+ * | Stage      | The write waits                             | For at most                              | And then   |
+ * |------------|---------------------------------------------|------------------------------------------|------------|
+ * | Ranges     | while its `ifUnchanged` is checked          | its time                                 | is refused |
+ * | Split      | if it would outrun the copy of a split      | half of its time, or 2 s if less         | goes on    |
+ * | Catch-up   | if it would outrun a lagging follower       | half of its time, or 2 s if less         | goes on    |
+ * | Fair share | behind other writes, while the node is full | its time, less up to 500 ms              | is refused |
+ * | Prefetch   | while another thread reads its keys         | half of its time                         | goes on    |
+ * | Key locks  | for a transaction's lock, or in its queue   | its time, less up to about a third       | is refused |
+ * | Append     | for the next turn, a cut or a split's end   | a cut's pause of 2 s, or a split's, 60 s | is checked |
+ *
+ * The pauses of a cut and a split start at 200 ms. The fair share and the key locks refuse a write at once if it could
+ * not start in time. The commands that a replica proposes by itself, such as sweeps, enter at the append.
+ *
+ * Once appended, a write waits until its entry is applied (`proposals.ts`). If a lock came first, it returns to the key
+ * locks. A refused write was not applied. The outcome is unknown if the deadline passes while a leader has the write.
  *
  * Safety: no stage is needed for correctness but the first and the last, which no write skips. Whatever was checked
  * before a wait may be false after it, so the append checks the write's conditions again (`conditions.ts`).
