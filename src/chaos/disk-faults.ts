@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Response, TestNode } from '../testing/cluster.ts';
 import type { FaultyDisks } from './disk.ts';
-import type { FaultMaker } from './faults.ts';
+import type { FaultMaker } from './fault.ts';
 import type { Rig } from './rig.ts';
 
 const MiB = 1024 * 1024;

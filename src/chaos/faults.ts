@@ -1,23 +1,12 @@
-/** The faults of a chaos run. Each begins, lasts for a while, and ends. */
+/** The faults of a chaos run. */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Random } from '../simulator/random.ts';
 import type { TestNode } from '../testing/cluster.ts';
 import { diskFaults } from './disk-faults.ts';
+import type { FaultMaker } from './fault.ts';
 import { fileFaults } from './file-faults.ts';
 import type { Rig } from './rig.ts';
 import { trafficFaults } from './traffic-faults.ts';
-
-export interface Fault {
-  readonly description: string;
-  /** The time between `begin` and `end`. */
-  readonly lastsMs: number;
-  begin(): Promise<void>;
-  /** Resolves when the fault is undone. */
-  end(): Promise<void>;
-}
-
-/** May query the cluster for its leaders. */
-export type FaultMaker = (rig: Rig, random: Random) => Promise<Fault>;
 
 const kill = (choose: (rig: Rig) => Promise<readonly TestNode[]>): FaultMaker => {
   return async (rig, random) => {

@@ -14,7 +14,7 @@ import { basename, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Random } from '../simulator/random.ts';
 import type { TestNode } from '../testing/cluster.ts';
-import type { FaultMaker } from './faults.ts';
+import type { FaultMaker } from './fault.ts';
 import type { Rig } from './rig.ts';
 
 const rollBackMs = 300;

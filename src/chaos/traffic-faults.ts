@@ -3,7 +3,7 @@ import { connect, type Socket } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect as connectTls } from 'node:tls';
 import { HttpClient } from '../testing/http.ts';
-import type { FaultMaker } from './faults.ts';
+import type { FaultMaker } from './fault.ts';
 
 const connectionsMax = 500;
 const slowSenders = 100;

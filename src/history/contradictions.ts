@@ -1,14 +1,7 @@
 /** Finds violations on one key that hold in every order, and therefore need no search. */
 import { wrongExpiry } from './expiry.ts';
 import { isRefused, Kind, type Completed, type Puts } from './completed.ts';
-import type { Operation } from './types.ts';
-
-export interface Contradiction {
-  readonly reason: string;
-  readonly operations: readonly Operation[];
-  /** The time of the last of the conflicting responses. */
-  readonly at: number;
-}
+import type { Contradiction, Operation } from './types.ts';
 
 /** `completed` is in call order. `puts` also covers those of unknown outcome, by value. */
 export function contradiction(

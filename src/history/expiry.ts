@@ -1,7 +1,6 @@
 /** Checks TTLs in log time: a value never vanishes before its expiry time, and is never returned from then on. */
-import type { Contradiction } from './contradictions.ts';
 import { Kind, type Completed, type Puts } from './completed.ts';
-import type { Operation } from './types.ts';
+import type { Contradiction, Operation } from './types.ts';
 
 /**
  * The earliest log time at which each value may vanish, by value number. If no response reports a put's expiry time,

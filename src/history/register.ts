@@ -1,9 +1,9 @@
 /** Converts one key's operations to the numeric form of the search, and reports violations that need no search. */
 import { assert } from '../base/assert.ts';
-import { contradiction, type Contradiction } from './contradictions.ts';
+import { contradiction } from './contradictions.ts';
 import { expiryTimes } from './expiry.ts';
 import { Before, isRefused, Kind, type Completed, type Puts } from './completed.ts';
-import type { DeleteOutput, GetOutput, Operation, PutOutput } from './types.ts';
+import type { Contradiction, DeleteOutput, GetOutput, Operation, PutOutput } from './types.ts';
 
 /** No value, or no rank. */
 export const none = -1;

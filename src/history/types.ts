@@ -57,3 +57,10 @@ export interface RefusedOutput {
   /** The key's current revision, or null if it was absent. */
   readonly refused: number | null;
 }
+
+export interface Contradiction {
+  readonly reason: string;
+  readonly operations: readonly Operation[];
+  /** The time of the last of the conflicting responses. */
+  readonly at: number;
+}
