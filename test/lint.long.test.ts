@@ -166,16 +166,23 @@ describe('import cycles', () => {
   for (const code of [uses('./machine.ts'), "import './machine.ts';\n", "export { thing } from './machine.ts';\n"]) {
     check(`are refused: ${code}`, path, code, ['import(no-cycle)'], others);
   }
-  // The compiler keeps this import, although the rule against cycles ignores it.
+  check('are refused for types too', path, usesType('./machine.ts'), ['import(no-cycle)'], others);
   const inlineType = "import { type Thing } from './machine.ts';\nexport type Same = Thing;\n";
-  check('cannot hide in an inline type import', path, inlineType, ['typescript(no-import-type-side-effects)'], others);
-  check('are allowed for types, which are erased', path, usesType('./machine.ts'), [], others);
-  check('are refused for types in the client', 'src/client/keys/page.ts', usesType('./scan.ts'), ['import(no-cycle)'], {
-    'src/client/keys/scan.ts': usesType('./page.ts'),
-  });
-  check('and in the planner', 'src/cluster/planner/draft.ts', usesType('./planner.ts'), ['import(no-cycle)'], {
-    'src/cluster/planner/planner.ts': uses('./draft.ts'),
-  });
+  check('cannot hide in an inline type import', 'src/simulator/a.ts', inlineType, [
+    'typescript(no-import-type-side-effects)',
+  ]);
+});
+
+describe('type names', () => {
+  const path = 'src/cluster/map/descriptors.ts';
+  const others = {
+    'src/storage/keys.ts': 'export class Place {}\n',
+    'src/client/store.ts': 'export type Range = 1;\n',
+  };
+  for (const code of ['export type Place = 1;\n', 'export interface Place {\n  readonly at: 1;\n}\n']) {
+    check(`do not repeat within the node: ${code}`, path, code, ['flotilla(type-names)'], others);
+  }
+  check("may repeat one of the client's", path, 'export type Range = 1;\n', [], others);
 });
 
 describe('sockets', () => {

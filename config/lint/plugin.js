@@ -1,5 +1,6 @@
 /** The project's own lint rules. `.oxlintrc.json` says where each applies, and `test/lint.long.test.ts` tests them. */
 import { importsOnlyTypes, importsRule, sourcePath } from './import-rules.js';
+import { typeNamesRule } from './type-names.js';
 
 /** Replicas agree and simulations replay only if the core is deterministic. */
 const purityRule = {
@@ -76,6 +77,7 @@ export default {
     imports: importsRule,
     purity: purityRule,
     sockets: socketsRule,
+    'type-names': typeNamesRule,
     'no-skipped-tests': noSkippedTestsRule,
   },
 };
