@@ -9,9 +9,9 @@ import {
   type Failure,
 } from '../../simulator/campaign.ts';
 import { coverageText } from '../../simulator/coverage/coverage-text.ts';
-import { addSample, CoverageUnavailableError } from '../../simulator/coverage/coverage.ts';
+import { addSample } from '../../simulator/coverage/coverage.ts';
 import { loadMeasuredSimulator } from '../../simulator/coverage/measured-simulator.ts';
-import type { ModuleCoverage } from '../../simulator/coverage/module-coverage.ts';
+import { CoverageUnavailableError, type ModuleCoverage } from '../../simulator/coverage/module-coverage.ts';
 import { readMeasuredModules } from '../../simulator/coverage/sources.ts';
 import { describeChoices } from '../../simulator/choices.ts';
 import { faultKinds, type FaultKind } from '../../simulator/faults/faults.ts';

@@ -14,11 +14,6 @@ export const measuredFolders = ['core', 'cluster', 'server/service'];
 /** What ran since the previous sample, by the module's path below `src/`, without the extension. */
 export type CoverageSample = ReadonlyMap<string, readonly CountedRange[]>;
 
-/** The message says why, and what to do. */
-export class CoverageUnavailableError extends Error {
-  override readonly name = 'CoverageUnavailableError';
-}
-
 /** A module that no sample names was never loaded, and all of its statements remain unexecuted. */
 export function addSample(modules: readonly ModuleCoverage[], sample: CoverageSample): void {
   for (const module of modules) module.add(sample.get(module.file) ?? []);

@@ -1,5 +1,4 @@
 /** Accumulates which statements of one module were executed, and groups the others into gaps. */
-import { CoverageUnavailableError } from './coverage.ts';
 import type { Lines, NamedFunction, Outline, Statement } from './outline.ts';
 import type { CountedRange } from './recorder.ts';
 
@@ -82,4 +81,9 @@ export class ModuleCoverage {
       isNearSafetyRule: safetyRules.some((rule) => rule.first <= gap.last + 1 && gap.first <= rule.last),
     }));
   }
+}
+
+/** The message says why, and what to do. */
+export class CoverageUnavailableError extends Error {
+  override readonly name = 'CoverageUnavailableError';
 }

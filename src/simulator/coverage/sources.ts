@@ -1,8 +1,8 @@
 /** Reads the measured modules of a checkout. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join, sep } from 'node:path';
-import { CoverageUnavailableError, measuredFolders } from './coverage.ts';
-import { ModuleCoverage } from './module-coverage.ts';
+import { measuredFolders } from './coverage.ts';
+import { ModuleCoverage, CoverageUnavailableError } from './module-coverage.ts';
 
 /**
  * Returns every module of the measured folders, with nothing executed yet. Call it before the runs, so that a missing
