@@ -1,8 +1,6 @@
 /** Builds the nodes, network, faults, clients and checkers of one simulation. Each gets its own random stream. */
 import { keyHash } from '../core/kv/key-hash.ts';
 import { buildPartitionMap, type PartitionMap } from '../cluster/map/partition-map.ts';
-import type { RangeClients } from '../history/range-clients.ts';
-import type { TransactionClients } from '../history/transaction-clients.ts';
 import type { NodeId, PartitionId } from '../core/ports/ids.ts';
 import { DigestChecker } from './checkers/digest-checker.ts';
 import { LogClockChecker } from './checkers/log-clock-checker.ts';
@@ -10,15 +8,15 @@ import { RaftChecker } from './checkers/raft-checker.ts';
 import { SplitChecker } from './checkers/split-checker.ts';
 import { TransactionChecker } from './checkers/transaction-checker.ts';
 import { WatchChecker } from './checkers/watch-checker.ts';
+import { drawSwarm } from './draw-swarm.ts';
 import { lowestFactor } from './faults/cluster/factor-changes.ts';
 import { FaultInjector } from './faults/fault-injector.ts';
-import type { NeighbourFigures } from './neighbours/neighbours.ts';
-import type { ProtocolHooks } from './protocols/protocol.ts';
 import { selectedProtocols } from './protocols/protocols.ts';
 import { Random } from './random.ts';
 import { simConfig } from './sim-config.ts';
+import type { Simulation, ProtocolHooks } from './simulation-parts.ts';
 import { smallDiskHooks } from './space/small-disks.ts';
-import { drawSwarm, type Swarm } from './swarm.ts';
+import type { Swarm } from './swarm.ts';
 import { SimTrace } from './trace.ts';
 import { Violation } from './violation.ts';
 import { BackupClients } from './workload/backups.ts';
@@ -50,34 +48,6 @@ export interface SimulationOptions {
   readonly swarm?: Partial<Swarm>;
   /** Receives a line for each event. */
   readonly print?: (line: string) => void;
-}
-
-export interface Simulation {
-  readonly world: World;
-  readonly swarm: Swarm;
-  /** The initial members, followed by the reserve. */
-  readonly nodes: readonly SimNode[];
-  readonly injector: FaultInjector;
-  readonly workload: Workload;
-  readonly watchers: Watchers;
-  readonly leases: LeaseClients;
-  readonly backups: BackupClients;
-  readonly increments: IncrementClient;
-  readonly transactions: TransactionChecker;
-  readonly locks: LockClients;
-  readonly transactionClients: TransactionClients;
-  readonly rangeClients: RangeClients;
-  readonly groups: GroupClient;
-  readonly baton: BatonClients;
-  readonly metadata: MetadataClients;
-  readonly sessions: SessionClient;
-  readonly protocols: readonly ProtocolHooks[];
-  readonly neighbours: NeighbourFigures;
-  /** The first violation, which ends the run. */
-  readonly violation: () => Violation | undefined;
-  readonly hasFailed: () => boolean;
-  /** Advances virtual time by `ms`, or to the first violation. */
-  readonly run: (ms: number) => Promise<void>;
 }
 
 export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOptions): Simulation {

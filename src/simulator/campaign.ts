@@ -2,10 +2,11 @@
 import { availableParallelism } from 'node:os';
 import { Worker } from 'node:worker_threads';
 import { isBusy } from './busy.ts';
+import { sumCounters, type Happened } from './counters.ts';
+import { drawSwarm } from './draw-swarm.ts';
 import { faultKinds, type FaultKind } from './faults/faults.ts';
 import type { SeededBug } from './mutants/mutants.ts';
-import { sumCounters, type Happened } from './report.ts';
-import { drawSwarm, type Swarm } from './swarm.ts';
+import type { Swarm } from './swarm.ts';
 import type { Finished, Task, WorkerData } from './worker.ts';
 
 export interface CampaignOptions {

@@ -1,48 +1,14 @@
 /**
- * The parts of the world that a seed switches on, each independently of the others. A flag forces one. `swarm.ts` draws
- * the cluster, its clients and its random faults.
+ * The parts of the world that a seed switches on, each independently of the others. A flag forces one. `draw-swarm.ts`
+ * draws the cluster, its clients and its random faults.
  */
-import type { LastingKind } from './liveness/lasting-faults.ts';
-import { drawLiveness, type LivenessPlan } from './liveness/plan.ts';
-import type { LoadName } from './neighbours/loads.ts';
-import { drawLoad, drawNeighbours, type LoadPlan } from './neighbours/plan.ts';
+import { drawLiveness } from './liveness/plan.ts';
+import { drawLoad, drawNeighbours } from './neighbours/plan.ts';
 import { Random } from './random.ts';
-import { drawShrunkenLimits, type ShrunkenLimits } from './shrunken-limits.ts';
-import { drawSmallDisks, type SpacePlan } from './space/plan.ts';
+import { drawShrunkenLimits } from './shrunken-limits.ts';
+import { drawSmallDisks } from './space/plan.ts';
+import type { Choices, Aim } from './swarm-parameters.ts';
 import type { Swarm } from './swarm.ts';
-
-export interface Choices {
-  /** The seed makes none of these choices by itself, and selects no protocol. Tests that pin a run set it. */
-  readonly isBasic?: true;
-  /** How long the random faults last. */
-  readonly seconds: number;
-  /** Whether nodes run the production transport, on simulated TCP connections. */
-  readonly sockets: boolean;
-  /** Whether work takes time, and requests pass the node's queue. */
-  readonly timed: boolean;
-  readonly limits: ShrunkenLimits;
-  /** Faults that wait for a step. See `faults/aimed/`. */
-  readonly aim: Aim | undefined;
-  readonly load: LoadPlan | undefined;
-  /** Before the faults, this load or the one that the seed draws runs beside a neighbour. It needs `timed`. */
-  readonly neighbours: LoadName | 'any' | undefined;
-  /** After the random faults, this one or the one that the seed draws lasts. It needs `sockets`. */
-  readonly liveness: LastingKind | 'any' | undefined;
-  /** Set with `liveness`. */
-  readonly plan?: LivenessPlan;
-  /** Whether the disks are so small that many copies do not fit. See `space/`. */
-  readonly smallDisks: boolean;
-  /** Set with `smallDisks`. */
-  readonly space?: SpacePlan;
-}
-
-export interface Aim {
-  /** The share of the kinds of step that are disturbed, and the mean time between two disturbances of one kind. */
-  readonly kindsShare: number;
-  readonly everyMs: number;
-  /** The share of the responses to clients that are lost. */
-  readonly lostShare: number;
-}
 
 export const shortSeconds = 15;
 export const longSeconds = 60;

@@ -6,12 +6,12 @@ import { describeViolation } from '../history/describe.ts';
 import type { Operation } from '../history/types.ts';
 import { sessionUseMsMax } from '../core/kv/sessions.ts';
 import type { PartitionId } from '../core/ports/ids.ts';
-import type { Simulation } from './build-world.ts';
 import { findImbalance } from './checkers/balance-check.ts';
 import { livenessMs } from './checkers/liveness-bound.ts';
 import { findUnsettled, membersOf } from './checkers/settled-check.ts';
 import { Random } from './random.ts';
 import { availableWithinMs, awaitedTransfersMs, settledWithinMs, slowestTransferMs } from './recovery-bounds.ts';
+import type { Simulation } from './simulation-parts.ts';
 import {
   checkAbandonedChildrenVanish,
   checkSplitOutrunsWriters,

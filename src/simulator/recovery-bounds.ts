@@ -1,10 +1,10 @@
 /** How long a correct cluster may take to recover once the faults have ended. */
 import type { PartitionId } from '../core/ports/ids.ts';
-import type { Simulation } from './build-world.ts';
 import { livenessBoundMs } from './checkers/liveness-bound.ts';
 import { leaderStatus } from './checkers/settled-check.ts';
 import { lowestFactor } from './faults/cluster/factor-changes.ts';
 import { loadBytes } from './neighbours/plan.ts';
+import type { Simulation } from './simulation-parts.ts';
 import { ballastBytes } from './space/plan.ts';
 import { longestRoundTripMs } from './zones.ts';
 

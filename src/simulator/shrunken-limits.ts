@@ -7,7 +7,7 @@ type Range = readonly [min: number, max: number];
 
 export type ShrunkenLimits = { readonly [Name in Section]?: Partial<Config[Name]> };
 
-/** The sizes of logs, appends, chunks and caches are small in every seed. See `swarm.ts`. */
+/** The sizes of logs, appends, chunks and caches are small in every seed. See `draw-swarm.ts`. */
 const ranges: { readonly [Name in Section]: { readonly [Setting in keyof Config[Name]]?: Range } } = {
   raft: {
     inflightMessagesMax: [1, 8],

@@ -1,14 +1,12 @@
-import { defaults, type Config } from '../config/config.ts';
+import { defaults } from '../config/config.ts';
 import type { NodeId } from '../core/ports/ids.ts';
 import { smallCacheConfig } from './memory-storage.ts';
 import { selectedProtocols } from './protocols/protocols.ts';
 import { withLimits } from './shrunken-limits.ts';
 import type { Swarm } from './swarm.ts';
 import { heavyFrameBytes } from './workload/heavy-writers.ts';
-import type { World } from './world/world.ts';
+import type { SimConfig } from './world/world.ts';
 import { labelsOf } from './zones.ts';
-
-export type SimConfig = World['config'] & { readonly bootstrap: NonNullable<Config['bootstrap']> };
 
 export function simConfig(swarm: Swarm): SimConfig {
   const small = withLimits(baseConfig(swarm), swarm.limits);

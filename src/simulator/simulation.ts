@@ -1,10 +1,11 @@
 /** One run of a simulated cluster under load and faults. The seed determines everything. */
-import { buildWorld, type Simulation, type SimulationOptions } from './build-world.ts';
+import { buildWorld, type SimulationOptions } from './build-world.ts';
 import { epilogues, finalChecks, recoveryChecks, runChecks } from './final-checks.ts';
 import { runUnderLastingFault } from './liveness/liveness.ts';
 import { SteadyWriters } from './liveness/steady-writers.ts';
 import { runBesideNeighbour } from './neighbours/neighbours.ts';
 import { buildReport, type SimulationReport } from './report.ts';
+import type { Simulation } from './simulation-parts.ts';
 import { Violation } from './violation.ts';
 import type { SimNode } from './world/sim-node.ts';
 

@@ -2,12 +2,12 @@
 import { removalAdvice } from '../network/transport/removal-notice.ts';
 import type { SplitRecord } from '../cluster/map/split-records.ts';
 import type { PartitionId } from '../core/ports/ids.ts';
-import type { Simulation } from './build-world.ts';
 import type { SplitChecker } from './checkers/split-checker.ts';
 import { splitsMax } from './faults/cluster/partition-splits.ts';
 import { fillDiskOf } from './faults/disk/split-disks.ts';
 import { Random } from './random.ts';
 import { availableWithinMs, settledWithinMs, slowestTransferMs } from './recovery-bounds.ts';
+import type { Simulation } from './simulation-parts.ts';
 import { Violation } from './violation.ts';
 import { HeavyWriters } from './workload/heavy-writers.ts';
 import { requestChange } from './workload/operator.ts';

@@ -8,6 +8,7 @@ import {
   type CampaignOptions,
   type Failure,
 } from '../../simulator/campaign.ts';
+import { counterLabels, counters, type Happened } from '../../simulator/counters.ts';
 import { coverageText } from '../../simulator/coverage/coverage-text.ts';
 import { addSample } from '../../simulator/coverage/coverage.ts';
 import { loadMeasuredSimulator } from '../../simulator/coverage/measured-simulator.ts';
@@ -23,7 +24,7 @@ import { BrokenMutantError, isCrash } from '../../simulator/mutants/patch.ts';
 import { suitsBug } from '../../simulator/mutants/seed-filters.ts';
 import { loadNames, type LoadName } from '../../simulator/neighbours/loads.ts';
 import { roundTripMs } from '../../simulator/neighbours/neighbours.ts';
-import { counterLabels, counters, type Happened, type SimulationReport } from '../../simulator/report.ts';
+import type { SimulationReport } from '../../simulator/report.ts';
 import type { Swarm } from '../../simulator/swarm.ts';
 import { checkoutCommit, commandName } from '../installation.ts';
 import { usageExitCode } from '../terminal/report.ts';

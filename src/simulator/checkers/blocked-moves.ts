@@ -15,7 +15,7 @@ import type { Operations, WaitingChange } from '../../cluster/admin/change-types
 import { allGroups, type PartitionMap } from '../../cluster/map/partition-map.ts';
 import type { PartitionDescriptor } from '../../cluster/map/descriptors.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
-import type { Simulation } from '../build-world.ts';
+import type { Simulation } from '../simulation-parts.ts';
 import type { SimNode } from '../world/sim-node.ts';
 import { zoneOf } from '../zones.ts';
 import { replicaImbalance } from './balance-check.ts';

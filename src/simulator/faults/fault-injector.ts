@@ -2,15 +2,16 @@
 import type { SplitRecord } from '../../cluster/map/split-records.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { SplitMoment } from '../checkers/split-checker.ts';
+import { sumCounters, type Happened } from '../counters.ts';
 import { Random } from '../random.ts';
-import { sumCounters, type Happened } from '../report.ts';
+import type { Swarm } from '../swarm.ts';
 import type { DiskFaults } from '../world/disk.ts';
 import type { SimNode } from '../world/sim-node.ts';
 import type { Interference, Step } from '../world/steps.ts';
 import type { FaultContext, FaultHooks } from './fault.ts';
 import { faultNames, faults, type FaultKind } from './faults.ts';
 
-export type FaultInjectorOptions = Pick<FaultContext, 'world' | 'swarm' | 'nodes' | 'onCutOff'>;
+export type FaultInjectorOptions = Pick<FaultContext, 'world' | 'nodes' | 'onCutOff'> & { readonly swarm: Swarm };
 
 interface ActiveFault {
   readonly kind: FaultKind;

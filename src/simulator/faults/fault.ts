@@ -8,9 +8,9 @@
 import type { SplitRecord } from '../../cluster/map/split-records.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { SplitMoment } from '../checkers/split-checker.ts';
+import type { Happened } from '../counters.ts';
 import type { Random } from '../random.ts';
-import type { Happened } from '../report.ts';
-import type { Swarm } from '../swarm.ts';
+import type { SwarmParameters } from '../swarm-parameters.ts';
 import type { DiskFaults } from '../world/disk.ts';
 import type { SimNode } from '../world/sim-node.ts';
 import type { Interference, Step } from '../world/steps.ts';
@@ -70,7 +70,7 @@ export interface Target {
 
 export interface FaultContext {
   readonly world: World;
-  readonly swarm: Swarm;
+  readonly swarm: SwarmParameters;
   readonly nodes: readonly SimNode[];
   readonly random: Random;
   /** Counts one occurrence of the fault and adds it to the trace. */

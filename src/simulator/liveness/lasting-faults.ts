@@ -1,12 +1,16 @@
 /** Faults that stay. Each affects only one node and its links, so the other nodes form a healthy core. */
 import type { NodeId } from '../../core/ports/ids.ts';
-import type { Simulation } from '../build-world.ts';
 import type { Random } from '../random.ts';
 import type { SimNode } from '../world/sim-node.ts';
 import type { SocketNetwork } from '../world/sockets/socket-network.ts';
+import type { World } from '../world/world.ts';
 
 export interface LastingContext {
-  readonly simulation: Simulation;
+  readonly simulation: {
+    readonly world: World;
+    readonly nodes: readonly SimNode[];
+    readonly injector: { wipe(node: SimNode): void };
+  };
   readonly sockets: SocketNetwork;
   readonly random: Random;
   readonly node: SimNode;

@@ -5,11 +5,12 @@
  */
 import { assert } from '../../base/assert.ts';
 import type { ClusterChange } from '../../cluster/admin/change-types.ts';
-import type { Simulation } from '../build-world.ts';
 import { isWideEnough } from '../faults/cluster/partition-splits.ts';
 import { isQuiesced } from '../faults/network/isolate-leader.ts';
 import { Random } from '../random.ts';
 import { settledWithinMs } from '../recovery-bounds.ts';
+import type { Simulation } from '../simulation-parts.ts';
+import type { LivenessPlan } from '../swarm-parameters.ts';
 import { sleep } from '../workload/client.ts';
 import { requestChange } from '../workload/operator.ts';
 import type { SimNode } from '../world/sim-node.ts';
@@ -18,7 +19,6 @@ import { checkLargeValueArrives } from './large-value.ts';
 import { lastingFaults } from './lasting-faults.ts';
 import { checkAnyNodeMayFail } from './may-fail.ts';
 import { findPendingWork } from './pending-work.ts';
-import type { LivenessPlan } from './plan.ts';
 import { ServiceProbe } from './service-probe.ts';
 import { coreOf, expectToEnd, newestMap, storedBytes, transferMs, type Trouble } from './trouble.ts';
 

@@ -1,20 +1,9 @@
-/** The parameters that a seed selects for a lasting fault. They replace some of those in `../swarm.ts`. */
+/** The parameters that a seed selects for a lasting fault. They replace some of those in `../draw-swarm.ts`. */
 import { faultKinds } from '../faults/faults.ts';
 import { Random } from '../random.ts';
 import type { Swarm } from '../swarm.ts';
 import { reliableLink } from '../world/network.ts';
 import { lastingKinds, type LastingKind } from './lasting-faults.ts';
-
-export interface LivenessPlan {
-  /** The fault that starts after the random ones, and stays. */
-  readonly lasting: LastingKind;
-  /** The steady writers overwrite this many keys in turn. */
-  readonly keys: number;
-  readonly valueBytes: number;
-  /** The mean pause of a steady writer. */
-  readonly pauseMs: number;
-  readonly thinBytesPerSecond: number;
-}
 
 /** A corrupt disk takes a node out for good, which would leave no node to spare for the lasting fault. */
 const randomFaults = faultKinds.filter((kind) => kind !== 'damage');

@@ -1,9 +1,9 @@
 /** Writes to every partition again and again, and fails the run if one accepts no write for too long. */
 import { keyHash } from '../../core/kv/key-hash.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
-import type { Simulation } from '../build-world.ts';
 import { leaderStatus } from '../checkers/settled-check.ts';
 import { availableWithinMs } from '../recovery-bounds.ts';
+import type { Simulation } from '../simulation-parts.ts';
 import { Violation } from '../violation.ts';
 import { putBytes, putTimeoutMs, sleep } from '../workload/client.ts';
 import { coreOf, transferMs, type Trouble } from './trouble.ts';

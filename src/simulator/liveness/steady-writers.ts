@@ -3,10 +3,10 @@
  * writes to outrun a transfer, and leave the others idle enough to quiesce. Their keys are in no history.
  */
 import { keyHash } from '../../core/kv/key-hash.ts';
-import type { Simulation } from '../build-world.ts';
 import { Random } from '../random.ts';
+import type { Simulation } from '../simulation-parts.ts';
+import type { LivenessPlan } from '../swarm-parameters.ts';
 import { pickReady, putBytes, sleep } from '../workload/client.ts';
-import type { LivenessPlan } from './plan.ts';
 
 const writers = 4;
 

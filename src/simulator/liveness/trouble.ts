@@ -1,11 +1,11 @@
 /** What the checks under a lasting fault share, and the time that they allow. */
 import type { PartitionMap } from '../../cluster/map/partition-map.ts';
-import type { Simulation } from '../build-world.ts';
 import type { Random } from '../random.ts';
 import { slowestTransferMs } from '../recovery-bounds.ts';
+import type { Simulation } from '../simulation-parts.ts';
+import type { LivenessPlan } from '../swarm-parameters.ts';
 import { Violation } from '../violation.ts';
 import type { SimNode } from '../world/sim-node.ts';
-import type { LivenessPlan } from './plan.ts';
 
 export interface Trouble {
   readonly simulation: Simulation;

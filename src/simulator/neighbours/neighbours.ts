@@ -2,9 +2,10 @@
 import { assert } from '../../base/assert.ts';
 import { defaults } from '../../config/config.ts';
 import type { LeaseId } from '../../core/kv/leases.ts';
-import type { Simulation } from '../build-world.ts';
 import { settle } from '../liveness/trouble.ts';
 import { Random } from '../random.ts';
+import type { Simulation, NeighbourFigures } from '../simulation-parts.ts';
+import type { LoadPlan } from '../swarm-parameters.ts';
 import type { Swarm } from '../swarm.ts';
 import { Violation } from '../violation.ts';
 import { sleep } from '../workload/client.ts';
@@ -13,17 +14,7 @@ import type { SimNode } from '../world/sim-node.ts';
 import { longestRoundTripMs } from '../zones.ts';
 import { calls, type Call } from './calls.ts';
 import { anyItem, fill, itemsOf, leaseEach, loads, mediumLoad, type Load, type Send } from './loads.ts';
-import type { LoadPlan } from './plan.ts';
 import { accountOf, sendCall, type Caller } from './send.ts';
-
-export interface NeighbourFigures {
-  /** How long the load lasted, and how many of its calls and those of the medium callers succeeded and failed. */
-  loadMs: number;
-  succeeded: number;
-  failed: number;
-  /** The neighbour's slowest call. */
-  slowestMs: number;
-}
 
 const callEveryMs = 20;
 const leaseTtlMs = 2000;

@@ -1,19 +1,10 @@
-/** The parameters that a seed selects for a heavy load. They replace some of those in `../swarm.ts`. */
+/** The parameters that a seed selects for a heavy load. They replace some of those in `../draw-swarm.ts`. */
 import { defaults } from '../../config/config.ts';
 import { Random } from '../random.ts';
+import { callerKinds } from '../swarm-parameters.ts';
 import type { Swarm } from '../swarm.ts';
 import { reliableLink } from '../world/network.ts';
 import { loadNames, storedBytes, type LoadName } from './loads.ts';
-
-export interface LoadPlan {
-  readonly name: LoadName;
-  /** How the heavy clients differ. The neighbour has a client id, and shares their owner if they have only one. */
-  readonly callers: (typeof callerKinds)[number];
-  /** The size of the bursts during the faults, as a share of the whole load. */
-  readonly burstScale: number;
-}
-
-const callerKinds = ['owners', 'clients', 'connections'] as const;
 
 /** These clients read every key in tiny pages, or need frames that are smaller than the load's values. */
 const withoutSlowReaders = { watched: false, backedUp: false, archived: false, heavyWriters: 0 } as const;

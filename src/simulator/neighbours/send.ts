@@ -1,12 +1,12 @@
 /** Sends the calls of heavy callers and of their neighbour. Each enters a node as through the HTTP server. */
 import type { Account } from '../../cluster/scheduler/account.ts';
 import { RequestMemory } from '../../server/service/memory-budget.ts';
+import type { LoadPlan } from '../swarm-parameters.ts';
 import { sleep } from '../workload/client.ts';
 import { clientContext } from '../workload/context.ts';
 import type { SimNode } from '../world/sim-node.ts';
 import type { World } from '../world/world.ts';
 import type { Call, Outcome } from './calls.ts';
-import type { LoadPlan } from './plan.ts';
 
 export interface Caller {
   readonly account: Account;

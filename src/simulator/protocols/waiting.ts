@@ -1,5 +1,5 @@
 /** Advances virtual time for a hook whose work is written as sequential code. */
-import type { Simulation } from '../build-world.ts';
+import type { Simulation } from '../simulation-parts.ts';
 import { Violation } from '../violation.ts';
 
 const pollMs = 50;

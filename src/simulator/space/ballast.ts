@@ -1,14 +1,14 @@
 /** Large values that are written once, before the faults, and give the partitions unequal sizes. They are in no history. */
 import { keyHash } from '../../core/kv/key-hash.ts';
-import type { Simulation } from '../build-world.ts';
 import { membersOf } from '../checkers/settled-check.ts';
 import { expectToEnd } from '../protocols/waiting.ts';
 import { Random } from '../random.ts';
 import { settledWithinMs } from '../recovery-bounds.ts';
+import type { Simulation } from '../simulation-parts.ts';
+import type { SpacePlan } from '../swarm-parameters.ts';
 import { Violation } from '../violation.ts';
 import { pickReady, putBytes, sleep } from '../workload/client.ts';
 import { steadyLinks } from '../world/network.ts';
-import type { SpacePlan } from './plan.ts';
 
 const writers = 4;
 const retryMs = 20;

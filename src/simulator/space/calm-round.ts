@@ -17,11 +17,12 @@ import type { ReserveChecker } from '../checkers/reserve-checker.ts';
 import { keyIn } from '../liveness/service-probe.ts';
 import { expectToEnd, newestMap, settle } from '../liveness/trouble.ts';
 import { settledWithinMs, slowestTransferMs } from '../recovery-bounds.ts';
+import type { EventKind, SpacePlan } from '../swarm-parameters.ts';
 import { Violation } from '../violation.ts';
 import { call, putBytes } from '../workload/client.ts';
 import type { SimNode } from '../world/sim-node.ts';
 import { request, type Setting, type SpaceEvent } from './events.ts';
-import { drawSpareBytes, type EventKind, type SpacePlan } from './plan.ts';
+import { drawSpareBytes } from './plan.ts';
 
 const pollMs = 1000;
 const timeoutMs = 5000;

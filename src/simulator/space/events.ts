@@ -2,15 +2,15 @@
 import type { ClusterChange } from '../../cluster/admin/change-types.ts';
 import { replicationFactors } from '../../topology/replication.ts';
 import type { PartitionMap } from '../../cluster/map/partition-map.ts';
-import type { Simulation } from '../build-world.ts';
 import { slackBytes, takersOf } from '../checkers/blocked-moves.ts';
 import { isWideEnough } from '../faults/cluster/partition-splits.ts';
 import { settle } from '../liveness/trouble.ts';
 import type { Random } from '../random.ts';
+import type { Simulation } from '../simulation-parts.ts';
+import type { EventKind } from '../swarm-parameters.ts';
 import { requestChange } from '../workload/operator.ts';
 import type { SimNode } from '../world/sim-node.ts';
 import { labelsOf } from '../zones.ts';
-import type { EventKind } from './plan.ts';
 
 export interface SpaceEvent {
   /** Completes a sentence, like "after the loss of n1". */

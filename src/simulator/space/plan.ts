@@ -1,34 +1,11 @@
-/** The parameters that a seed selects for small disks. They replace some of those in `../swarm.ts`. */
+/** The parameters that a seed selects for small disks. They replace some of those in `../draw-swarm.ts`. */
 import { Random } from '../random.ts';
-import type { Swarm } from '../swarm.ts';
-
-/** What an operator does, or suffers, while the disks are small. */
-export const eventKinds = ['loss', 'drain', 'join', 'wipe', 'factor', 'split'] as const;
-export type EventKind = (typeof eventKinds)[number];
-
-export interface SpacePlan {
-  /** The ballast is this many values in all. Each is larger than any record of the other clients. */
-  readonly values: number;
-  readonly valueBytes: number;
-  /** The share of its size that a state takes on every disk. Below 1, the nodes have `storage.compression` on. */
-  readonly compressedShare: number;
-  readonly reserveBytes: number;
-  readonly marginBytes: number;
-  readonly stopBytes: number;
-  readonly checkMs: number;
-  /** The mean time between changes of a disk's size during the faults. */
-  readonly resizeEveryMs: number;
-  /** The number of calm rounds after the faults. Each takes the next of `events` that the cluster allows. */
-  readonly rounds: number;
-  readonly events: readonly EventKind[];
-  /** The chance that a disk shrinks during a round's copies. */
-  readonly shrinkChance: number;
-}
+import { eventKinds, type SwarmParameters } from '../swarm-parameters.ts';
 
 const KiB = 1024;
 
 /** Few large values cost little CPU time. A partition is several times the margin, as with the default settings. */
-export function drawSmallDisks(seed: number): Partial<Swarm> {
+export function drawSmallDisks(seed: number): Partial<SwarmParameters> {
   const random = new Random(seed, 'small disks');
   const partitions = random.whole(2, 6);
   const nodes = random.pick([3, 4, 4, 5, 5, 6]);
@@ -75,12 +52,12 @@ export function drawSmallDisks(seed: number): Partial<Swarm> {
   };
 }
 
-export function ballastBytes({ space }: Pick<Swarm, 'space'>): number {
+export function ballastBytes({ space }: Pick<SwarmParameters, 'space'>): number {
   return space === undefined ? 0 : space.values * space.valueBytes;
 }
 
 /** Draws the free space above the reserve for one disk: from a part of a mean partition to several of them. */
-export function drawSpareBytes(random: Random, { space, partitions }: Swarm): number {
+export function drawSpareBytes(random: Random, { space, partitions }: SwarmParameters): number {
   if (space === undefined) return Infinity;
   const partitionBytes = (ballastBytes({ space }) * space.compressedShare) / partitions;
   return Math.floor(space.marginBytes / 2 + partitionBytes * random.magnitude(0.2, 4));

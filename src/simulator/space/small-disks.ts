@@ -5,8 +5,8 @@
  */
 import { decodeRecord, metadataPartition } from '../../cluster/map/records.ts';
 import type { StateWrite } from '../../core/kv/types.ts';
-import type { Simulation } from '../build-world.ts';
 import { ReserveChecker } from '../checkers/reserve-checker.ts';
+import { sumCounters } from '../counters.ts';
 import {
   checkClusterSettles,
   checkLinearizability,
@@ -16,15 +16,14 @@ import {
   runChecks,
 } from '../final-checks.ts';
 import { newestMap } from '../liveness/trouble.ts';
-import type { ProtocolHooks } from '../protocols/protocol.ts';
 import { Random } from '../random.ts';
-import { sumCounters } from '../report.ts';
+import type { Simulation, ProtocolHooks } from '../simulation-parts.ts';
 import { checkSplitsFinish } from '../split-checks.ts';
+import type { SpacePlan } from '../swarm-parameters.ts';
 import { steadyLinks } from '../world/network.ts';
 import { checkBallast, writeBallast } from './ballast.ts';
 import { CalmRound } from './calm-round.ts';
 import { events } from './events.ts';
-import type { SpacePlan } from './plan.ts';
 
 /** Several passes of an idle controller. */
 const rebalancesWithinMs = 3000;

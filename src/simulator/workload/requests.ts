@@ -17,7 +17,6 @@ import type { PutOperation } from '../../core/kv/commands/put.ts';
 import type { TransactionCommand } from '../../core/kv/commands/transaction.ts';
 import { unconditional, type Conditions } from '../../core/kv/types.ts';
 import type { Random } from '../random.ts';
-import type { Swarm } from '../swarm.ts';
 
 /** An operation of the history, without its response. */
 export type Part = Pick<Operation, 'op' | 'key' | 'input' | 'condition' | 'ttl'>;
@@ -54,18 +53,33 @@ const samePartitionShare = 0.7;
 /** Hash tags. Each has two keys that are always written together, and a counter. */
 const groups = ['{g1}', '{g2}'] as const;
 
+/** The mix of operations. Shares are between 0 and 1. */
+export interface DataShares {
+  /** Writes with a condition. */
+  readonly conditional: number;
+  /** Puts with a time to live. */
+  readonly timed: number;
+  /** Writes with an idempotency key. */
+  readonly named: number;
+  /** Requests that are batches. `transacted` are those that are transactions. */
+  readonly batched: number;
+  readonly transacted: number;
+  /** The mean time between scans, or 0 for none. */
+  readonly scanEveryMs: number;
+}
+
 export class Requests {
   readonly #random: Random;
-  readonly #swarm: Swarm;
+  readonly #shares: DataShares;
   readonly #keysInPartition = new Map<string, readonly string[]>();
   readonly seen = new Map<string, Seen>();
   #values = 0;
   #idempotencyKeys = 0;
 
   /** Batches draw their keys from `keys`. */
-  constructor(random: Random, swarm: Swarm, map: PartitionMap, keys: readonly string[]) {
+  constructor(random: Random, { data }: { readonly data: DataShares }, map: PartitionMap, keys: readonly string[]) {
     this.#random = random;
-    this.#swarm = swarm;
+    this.#shares = data;
     const partitionOf = (key: string): number => map.partitionOf(keyHash(Buffer.from(key))).id;
     for (const key of keys) {
       this.#keysInPartition.set(
@@ -81,7 +95,7 @@ export class Requests {
   }
 
   draw(op: Operation['op'], key: string): ClientRequest | ClientBatch {
-    const { batched, transacted, named } = this.#swarm.data;
+    const { batched, transacted, named } = this.#shares;
     const drawn = this.#random.next();
     if (drawn < batched) return this.#batch(op, key);
     if (drawn < batched + transacted) return this.#transaction();
@@ -103,7 +117,7 @@ export class Requests {
       const next = random.chance(repeatedKeyShare) ? random.pick(parts).key : random.pick(others);
       parts.push(this.#part(random.pick(['put', 'put', 'get', 'delete']), next));
     }
-    const idempotencyKey = random.chance(this.#swarm.data.named) ? this.#idempotencyKey() : undefined;
+    const idempotencyKey = random.chance(this.#shares.named) ? this.#idempotencyKey() : undefined;
     return { what: 'batch', parts, operations: parts.map((part) => this.#operation(part)), idempotencyKey };
   }
 
@@ -142,7 +156,7 @@ export class Requests {
       then: then.map((part) => this.#operation(part)),
       otherwise: otherwise.map((part) => this.#operation(part)),
     };
-    const idempotencyKey = this.#random.chance(this.#swarm.data.named) ? this.#idempotencyKey() : undefined;
+    const idempotencyKey = this.#random.chance(this.#shares.named) ? this.#idempotencyKey() : undefined;
     const condition = revision === undefined ? {} : { condition: { revision: revision === 0 ? null : revision } };
     const parts = then.map((part) => (part.key === key && part.op !== 'get' ? { ...part, ...condition } : part));
     return { what, parts, otherwise, request, idempotencyKey };
@@ -153,7 +167,7 @@ export class Requests {
   }
 
   #part(op: Operation['op'], key: string): Part {
-    const { conditional, timed } = this.#swarm.data;
+    const { conditional, timed } = this.#shares;
     const part: Part = { op, key, input: op === 'put' ? this.#value() : null };
     if (op === 'get') return part;
     const condition = this.#random.chance(conditional) ? { condition: this.#condition(op, key) } : {};

@@ -59,3 +59,5 @@ export interface World {
   /** Nodes announce their addresses, as `ID:1`, on each connection. */
   readonly announces?: boolean;
 }
+
+export type SimConfig = World['config'] & { readonly bootstrap: NonNullable<Config['bootstrap']> };

@@ -1,4 +1,4 @@
-import type { SpacePlan } from '../../../src/simulator/space/plan.ts';
+import type { SpacePlan } from '../../../src/simulator/swarm-parameters.ts';
 import type { Swarm } from '../../../src/simulator/swarm.ts';
 import { plain } from '../kept-seeds.ts';
 

@@ -9,7 +9,7 @@
  */
 import { keyHash } from '../../../core/kv/key-hash.ts';
 import { writeStages } from '../../../cluster/replica/write/pipeline.ts';
-import type { Happened } from '../../report.ts';
+import type { Happened } from '../../counters.ts';
 import type { Place } from '../../world/holds.ts';
 import type { Interference, Step } from '../../world/steps.ts';
 import type { Fault, FaultContext, FaultHooks, Waiting } from '../fault.ts';

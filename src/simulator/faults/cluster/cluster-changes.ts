@@ -1,7 +1,7 @@
 /** Adds reserve nodes, drains nodes and rebalances the cluster through the admin interface. */
 import type { ClusterChange } from '../../../cluster/admin/change-types.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
-import type { Happened } from '../../report.ts';
+import type { Happened } from '../../counters.ts';
 import type { Fault, FaultContext, FaultHooks } from '../fault.ts';
 import { labelsOf } from '../../zones.ts';
 

@@ -4,7 +4,7 @@
  */
 import { replicationFactors } from '../../../topology/replication.ts';
 import { checkOnlyCopies } from '../../checkers/only-copy-check.ts';
-import type { Swarm } from '../../swarm.ts';
+import type { SwarmParameters } from '../../swarm-parameters.ts';
 import type { Fault } from '../fault.ts';
 
 const changeTimeoutMs = 5000;
@@ -51,7 +51,7 @@ export const factorChanges: Fault = {
 };
 
 /** The lowest factor that a run may reach. A single copy would not survive a wiped disk. */
-export function lowestFactor({ replicationFactor, factorChangeEveryMs, emptyEveryMs }: Swarm): number {
+export function lowestFactor({ replicationFactor, factorChangeEveryMs, emptyEveryMs }: SwarmParameters): number {
   if (factorChangeEveryMs === 0) return replicationFactor;
   return emptyEveryMs === 0 ? 1 : 3;
 }

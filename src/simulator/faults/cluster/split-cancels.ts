@@ -6,7 +6,7 @@ import { metadataPartition } from '../../../cluster/map/records.ts';
 import type { SplitRecord } from '../../../cluster/map/split-records.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { SplitMoment } from '../../checkers/split-checker.ts';
-import type { Happened } from '../../report.ts';
+import type { Happened } from '../../counters.ts';
 import { requestChange } from '../../workload/operator.ts';
 import type { Fault, FaultContext, FaultHooks } from '../fault.ts';
 

@@ -8,7 +8,7 @@
 import { findRemovalNotice } from '../../../network/transport/removal-notice.ts';
 import type { ClusterChange } from '../../../cluster/admin/change-types.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
-import type { Happened } from '../../report.ts';
+import type { Happened } from '../../counters.ts';
 import type { SimNode } from '../../world/sim-node.ts';
 import type { Fault, FaultContext, FaultHooks } from '../fault.ts';
 import { labelsOf } from '../../zones.ts';

@@ -1,8 +1,8 @@
 /** Runs a heavy load in short bursts, so that the other faults meet full queues. Its keys are in no history. */
+import type { Happened } from '../../counters.ts';
 import { fill, itemsOf, loads, type Load, type Send } from '../../neighbours/loads.ts';
-import type { LoadPlan } from '../../neighbours/plan.ts';
 import { accountOf, sendCall } from '../../neighbours/send.ts';
-import type { Happened } from '../../report.ts';
+import type { LoadPlan } from '../../swarm-parameters.ts';
 import { retryPauseMs } from '../../workload/attempt.ts';
 import { pickReady, sleep } from '../../workload/client.ts';
 import type { Fault, FaultContext, FaultHooks } from '../fault.ts';

@@ -8,9 +8,9 @@ import type { RequestUsage } from '../../../server/service/diagnosis/request-usa
 import type { KvService } from '../../../server/service/kv-service.ts';
 import type { RequestMemory } from '../../../server/service/memory-budget.ts';
 import { linearizable } from '../../../server/service/stale-reads.ts';
-import type { Simulation } from '../../build-world.ts';
 import { textOf } from '../../checkers/watch-checker.ts';
 import type { Random } from '../../random.ts';
+import type { Simulation } from '../../simulation-parts.ts';
 import { call, outcomeOf, pickReady } from '../../workload/client.ts';
 import { clientContext } from '../../workload/context.ts';
 import type { SimNode } from '../../world/sim-node.ts';

@@ -10,13 +10,13 @@ import { readSizes, type SizeEntry } from '../../../server/service/diagnosis/fol
 import type { RequestMemory } from '../../../server/service/memory-budget.ts';
 import { isRefusal } from '../../../server/service/refusal.ts';
 import type { WatchTarget } from '../../../server/service/watch/cursor.ts';
-import type { Simulation } from '../../build-world.ts';
+import type { Happened } from '../../counters.ts';
 import type { Random } from '../../random.ts';
-import type { Happened } from '../../report.ts';
+import type { Simulation, ProtocolHooks } from '../../simulation-parts.ts';
 import { call, pickReady, sleep } from '../../workload/client.ts';
 import { clientContext } from '../../workload/context.ts';
 import type { SimNode } from '../../world/sim-node.ts';
-import type { Protocol, ProtocolHooks } from '../protocol.ts';
+import type { Protocol } from '../protocol.ts';
 import { callerKeys, Callers, keyPrefix, type CountedCall } from './callers.ts';
 import { checkAuthors, checkChanges } from './changes-check.ts';
 import { followHistories } from './key-histories.ts';

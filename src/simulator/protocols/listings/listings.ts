@@ -14,13 +14,13 @@ import { formatLeaseId, type Lease, type LeaseId } from '../../../server/service
 import type { LockState } from '../../../server/service/locks/inspection.ts';
 import { contenderKey } from '../../../server/service/locks/names.ts';
 import { linearizable } from '../../../server/service/stale-reads.ts';
-import type { Simulation } from '../../build-world.ts';
 import { textOf } from '../../checkers/watch-checker.ts';
+import type { Happened } from '../../counters.ts';
 import type { Random } from '../../random.ts';
-import type { Happened } from '../../report.ts';
+import type { Simulation, ProtocolHooks } from '../../simulation-parts.ts';
 import { call, outcomeOf, pickReady, sleep } from '../../workload/client.ts';
 import { clientContext } from '../../workload/context.ts';
-import type { Protocol, ProtocolHooks } from '../protocol.ts';
+import type { Protocol } from '../protocol.ts';
 import { checkCount, checkKeyList, checkLeaseList, checkLockList, type Holding } from './holdings.ts';
 
 export const listings: Protocol = {

@@ -10,15 +10,15 @@
 import { defaults } from '../../../config/config.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
 import type { NodeParts } from '../../../server/node/parts.ts';
-import type { Simulation } from '../../build-world.ts';
+import type { Happened } from '../../counters.ts';
 import { askToRejoin } from '../../faults/disk/wiped-nodes.ts';
 import { checkClusterSettles, checkLinearizability, readEveryKey } from '../../final-checks.ts';
 import type { Random } from '../../random.ts';
 import { settledWithinMs, slowestTransferMs } from '../../recovery-bounds.ts';
-import type { Happened } from '../../report.ts';
+import type { Simulation, ProtocolHooks } from '../../simulation-parts.ts';
 import { Violation } from '../../violation.ts';
 import type { SimNode } from '../../world/sim-node.ts';
-import type { Protocol, ProtocolHooks } from '../protocol.ts';
+import type { Protocol } from '../protocol.ts';
 import { runWhile } from '../waiting.ts';
 import { membersNow, reshape } from './reshape.ts';
 

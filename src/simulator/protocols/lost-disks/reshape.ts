@@ -1,11 +1,11 @@
 /** Changes the membership of a settled cluster, so that its initial members no longer hold all of its data. */
 import type { ClusterChange } from '../../../cluster/admin/change-types.ts';
 import { memberNodes } from '../../../cluster/map/partition-map.ts';
-import type { Simulation } from '../../build-world.ts';
 import { leaderStatus } from '../../checkers/settled-check.ts';
 import { additionOf } from '../../faults/disk/wiped-nodes.ts';
 import { checkClusterSettles } from '../../final-checks.ts';
 import type { Random } from '../../random.ts';
+import type { Simulation } from '../../simulation-parts.ts';
 import type { SimNode } from '../../world/sim-node.ts';
 import { runWhile } from '../waiting.ts';
 

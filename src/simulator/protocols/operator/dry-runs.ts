@@ -5,8 +5,8 @@
 import { replicationFactors } from '../../../topology/replication.ts';
 import type { ClusterChange } from '../../../cluster/admin/change-types.ts';
 import type { MetadataRecord } from '../../../cluster/map/records.ts';
-import type { Simulation } from '../../build-world.ts';
 import type { Random } from '../../random.ts';
+import type { Simulation } from '../../simulation-parts.ts';
 import { Violation } from '../../violation.ts';
 
 /** More than any seed has or reaches. */

@@ -6,7 +6,7 @@ import type { ClusterEvent } from '../../../cluster/admin/events.ts';
 import type { PartitionStatus } from '../../../cluster/admin/status-types.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import type { Term } from '../../../core/raft/types.ts';
-import type { Simulation } from '../../build-world.ts';
+import type { Simulation } from '../../simulation-parts.ts';
 import { Violation } from '../../violation.ts';
 import type { World } from '../../world/world.ts';
 

@@ -6,12 +6,12 @@
  */
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import { isRefusal } from '../../../server/service/refusal.ts';
-import type { Simulation } from '../../build-world.ts';
+import type { Happened } from '../../counters.ts';
 import type { Random } from '../../random.ts';
 import { availableWithinMs, settledWithinMs } from '../../recovery-bounds.ts';
-import type { Happened } from '../../report.ts';
+import type { Simulation, ProtocolHooks } from '../../simulation-parts.ts';
 import { pickReady, sleep } from '../../workload/client.ts';
-import type { Protocol, ProtocolHooks } from '../protocol.ts';
+import type { Protocol } from '../protocol.ts';
 import { expectToEnd, runWhile } from '../waiting.ts';
 import { RestoreCalls, type Upload } from './calls.ts';
 import { EarlyClients } from './early-clients.ts';

@@ -11,7 +11,7 @@ import type { NodeId } from '../../../core/ports/ids.ts';
 import type { Heartbeat, HeartbeatResponse } from '../../../core/raft/types.ts';
 import type { NodeParts, NodeTransport, TransportBinding } from '../../../server/node/parts.ts';
 import type { KeyOutcome } from '../../../server/service/kv-service.ts';
-import type { Simulation } from '../../build-world.ts';
+import type { Simulation } from '../../simulation-parts.ts';
 import { Violation } from '../../violation.ts';
 import type { SimNode } from '../../world/sim-node.ts';
 import type { WrittenKey } from './written-key.ts';

@@ -11,7 +11,7 @@
 import type { StaleValue } from '../../../cluster/routing/requests.ts';
 import type { KeyOutcome } from '../../../server/service/kv-service.ts';
 import type { Consistency } from '../../../server/service/stale-reads.ts';
-import type { Simulation } from '../../build-world.ts';
+import type { Simulation } from '../../simulation-parts.ts';
 import { Violation } from '../../violation.ts';
 import { HeartbeatDelays } from './heartbeat-delays.ts';
 import type { WrittenKey } from './written-key.ts';

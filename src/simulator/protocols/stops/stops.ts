@@ -4,13 +4,13 @@
  * `stop-checker.ts` states the guarantee.
  */
 import type { StopOutcome } from '../../../cluster/admin/stop-guard.ts';
-import type { Simulation } from '../../build-world.ts';
+import type { Happened } from '../../counters.ts';
 import type { FaultContext } from '../../faults/fault.ts';
 import type { Random } from '../../random.ts';
-import type { Happened } from '../../report.ts';
+import type { Simulation, ProtocolHooks } from '../../simulation-parts.ts';
 import { call, pickReady, sleep } from '../../workload/client.ts';
 import type { SimNode } from '../../world/sim-node.ts';
-import type { Protocol, ProtocolHooks } from '../protocol.ts';
+import type { Protocol } from '../protocol.ts';
 import { StopChecker, type Outset } from './stop-checker.ts';
 
 const roundEveryMs = 8000;

@@ -8,7 +8,7 @@
  * - While it does so, it still serves status requests for the unexpired tokens that it last knew, also after a restart.
  */
 import type { Refusal } from '../../../server/service/refusal.ts';
-import type { Simulation } from '../../build-world.ts';
+import type { Simulation } from '../../simulation-parts.ts';
 import { Violation } from '../../violation.ts';
 import type { SimNode } from '../../world/sim-node.ts';
 import type { Claim, IssuedSecret, SentChange } from './credentials.ts';

@@ -9,7 +9,7 @@ import { metadataPartition } from '../../../cluster/map/records.ts';
 import type { AuthConfig } from '../../../config/config.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
 import type { NodeTransport } from '../../../server/node/parts.ts';
-import type { Simulation } from '../../build-world.ts';
+import type { Simulation } from '../../simulation-parts.ts';
 import type { SimNode } from '../../world/sim-node.ts';
 import type { SentChange } from './credentials.ts';
 

@@ -3,8 +3,8 @@ import { newToken, tokenHash, type SecretBytes } from '../../../api/tokens.ts';
 import type { AuthConfig } from '../../../config/config.ts';
 import { principalOf, type Principal } from '../../../server/service/access.ts';
 import type { AccessControl } from '../../../server/service/auth/access-control.ts';
-import type { Simulation } from '../../build-world.ts';
 import type { Random } from '../../random.ts';
+import type { Simulation } from '../../simulation-parts.ts';
 import { longestRoundTripMs } from '../../zones.ts';
 
 export interface SecuredNodes {

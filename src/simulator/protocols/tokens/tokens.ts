@@ -9,14 +9,14 @@
 import type { NodeId } from '../../../core/ports/ids.ts';
 import type { AccessControl } from '../../../server/service/auth/access-control.ts';
 import { isRefusal } from '../../../server/service/refusal.ts';
-import type { Simulation } from '../../build-world.ts';
+import type { Happened } from '../../counters.ts';
 import type { Random } from '../../random.ts';
 import { availableWithinMs, slowestTransferMs } from '../../recovery-bounds.ts';
-import type { Happened } from '../../report.ts';
+import type { Simulation, ProtocolHooks } from '../../simulation-parts.ts';
 import { Violation } from '../../violation.ts';
 import { sleep } from '../../workload/client.ts';
 import type { SimNode } from '../../world/sim-node.ts';
-import type { Protocol, ProtocolHooks } from '../protocol.ts';
+import type { Protocol } from '../protocol.ts';
 import { AccessChecker } from './access-checker.ts';
 import { issuedSecret, sentChange, type Claim, type IssuedSecret } from './credentials.ts';
 import { PolicyDeadlines } from './policy-deadlines.ts';

@@ -6,14 +6,14 @@
  * must succeed, and every member must enable the new level.
  */
 import { supportedLevel } from '../../../core/feature-levels.ts';
-import type { Simulation } from '../../build-world.ts';
+import type { Happened } from '../../counters.ts';
 import type { FaultContext } from '../../faults/fault.ts';
 import type { Random } from '../../random.ts';
 import { settledWithinMs } from '../../recovery-bounds.ts';
-import type { Happened } from '../../report.ts';
+import type { Simulation, ProtocolHooks } from '../../simulation-parts.ts';
 import { call, pickReady, sleep } from '../../workload/client.ts';
 import type { SimNode } from '../../world/sim-node.ts';
-import type { Protocol, ProtocolHooks } from '../protocol.ts';
+import type { Protocol } from '../protocol.ts';
 import { expectToEnd } from '../waiting.ts';
 import { LevelChecker } from './level-checker.ts';
 

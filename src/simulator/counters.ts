@@ -1,0 +1,70 @@
+/** The events that a run counts besides elections, each with its label, in the order in which they are printed. */
+export const counterLabels = {
+  compactions: 'log compactions',
+  installs: 'snapshots installed',
+  memberChanges: 'membership changes',
+  destructions: 'replicas destroyed',
+  returns: 'replicas re-added',
+  emptied: 'nodes wiped',
+  wipedTogether: 'nodes wiped together',
+  lostMajorities: 'majorities wiped',
+  zoneLosses: 'zones lost',
+  splits: 'partitions split',
+  cancelledSplits: 'splits cancelled',
+  lateCancels: 'cancels overtaken by their split',
+  yieldedSplits: 'splits abandoned for disk space',
+  lowDisks: 'disks low on space',
+  blockedChanges: 'changes that waited for disk space',
+  shrunkDisks: 'disks shrunk during a copy',
+  transfers: 'leadership transfers',
+  silences: 'groups quiesced',
+  digests: 'state digests',
+  rotten: 'corrupted values',
+  watchEvents: 'watch events',
+  listings: 'initial listings',
+  leases: 'leases granted',
+  backups: 'backups',
+  increments: 'increments',
+  locks: 'locks granted',
+  transactions: 'multi-key transactions',
+  rangeCommits: 'transactions with ranges',
+  snapshotPages: 'snapshot pages',
+  metadataReads: 'reads of changing metadata',
+  expiredSessions: 'requests of expired sessions',
+  heldSteps: 'steps held',
+  lostResponses: 'responses lost',
+  heavyCalls: 'calls of heavy loads',
+  restores: 'backups restored',
+  interruptedRestores: 'restores interrupted or refused',
+  allowedStops: 'stops allowed',
+  delayedStops: 'stops told to wait',
+  upgrades: 'nodes upgraded',
+  rollbacks: 'nodes rolled back',
+  refusedFinalizations: 'finalizations refused',
+  finalizations: 'upgrades finalized under faults',
+  staleReads: 'stale reads',
+  outdatedReads: 'stale reads of overwritten values',
+  tooStale: 'reads refused as too stale',
+  accessWithdrawals: 'tokens and grants withdrawn',
+  tokensAccepted: 'tokens accepted',
+  tokensRefused: 'tokens refused',
+  stalePolicies: 'refusals for a stale policy',
+  listedChanges: 'changes listed',
+  sizeReports: 'reports of sizes',
+  loadReports: 'reports of load',
+  leaseListings: 'listings of leases and locks',
+  ownersRevoked: 'revocations by owner',
+  statusReports: 'reports of status',
+  dryRuns: 'dry runs',
+  cancelledDrains: 'drains cancelled',
+} as const;
+
+export type Counter = keyof typeof counterLabels;
+export type Happened = Readonly<Record<Counter, number>>;
+
+export const counters = Object.keys(counterLabels) as readonly Counter[];
+
+export function sumCounters(parts: readonly Partial<Happened>[]): Happened {
+  const total = (counter: Counter): number => parts.reduce((sum, part) => sum + (part[counter] ?? 0), 0);
+  return Object.fromEntries(counters.map((counter) => [counter, total(counter)])) as Happened;
+}
