@@ -1,11 +1,30 @@
 /** The life cycle of a simulated node's process: how it starts, pauses, fails and ends. `SimNode` is its interface. */
+import type { NodeId } from '../../core/ports/ids.ts';
 import { EmptiedDirectory, type ComposedNode } from '../../server/node/composition.ts';
 import type { IdentityStore } from '../../core/ports/identity.ts';
 import type { Storage } from '../../core/ports/storage.ts';
 import { StorageCorruption } from '../../storage/corruption.ts';
+import type { Random } from '../random.ts';
+import type { SimDisk } from './disk.ts';
 import { turnMs, type Machine } from './machine/machine.ts';
 import type { ReplicaKeys } from './observed-storage.ts';
-import type { SimNodeOptions } from './sim-node.ts';
+import type { ClockSetting } from './sim-clock.ts';
+import type { World } from './world.ts';
+
+export interface SimNodeOptions {
+  readonly world: World;
+  readonly nodeId: NodeId;
+  readonly number: number;
+  readonly disk: SimDisk;
+  readonly random: Random;
+  readonly clock: ClockSetting;
+  /** It is not an initial member, so it waits to join. */
+  readonly joins: boolean;
+  /** Whether the disk was corrupted on purpose, so that the node is right to report it. */
+  readonly corruptionExpected: () => boolean;
+  /** The node stopped by itself because its disk failed. */
+  readonly onStopped: () => void;
+}
 
 export type NodeState = 'down' | 'starting' | 'up' | 'quarantined';
 

@@ -18,7 +18,6 @@ import type { Refusal } from '../../server/service/refusal.ts';
 import type { BackupBackend } from '../../server/service/backup/backup-service.ts';
 import type { Services } from '../../server/service/services.ts';
 import type { ComposedNode } from '../../server/node/composition.ts';
-import type { NodeParts } from '../../server/node/parts.ts';
 import type { IdentityStore } from '../../core/ports/identity.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { WatchOutcome } from '../../server/service/watch/hub.ts';
@@ -26,35 +25,10 @@ import type { Replica } from '../../cluster/replica/replica.ts';
 import type { SimDisk } from './disk.ts';
 import type { IncomingRequest } from './machine/machine.ts';
 import { replicaKeys } from './observed-storage.ts';
-import type { Random } from '../random.ts';
 import { SimClock, type ClockSetting } from './sim-clock.ts';
 import type { StepFaults } from './steps.ts';
-import type { World } from './world.ts';
-import { counted, LifeCycle, type NodeState, type Start } from './life-cycle.ts';
-import { bootstrapGroups, startUp } from './startup.ts';
-
-export interface SimNodeOptions {
-  readonly world: World;
-  readonly nodeId: NodeId;
-  readonly number: number;
-  readonly disk: SimDisk;
-  readonly random: Random;
-  readonly clock: ClockSetting;
-  /** It is not an initial member, so it waits to join. */
-  readonly joins: boolean;
-  /** Whether the disk was corrupted on purpose, so that the node is right to report it. */
-  readonly corruptionExpected: () => boolean;
-  /** The node stopped by itself because its disk failed. */
-  readonly onStopped: () => void;
-}
-
-/** Lets a protocol take part in each start of a node. */
-export interface StartHooks {
-  /** Returns the ports and settings to replace. */
-  parts?(parts: NodeParts): Partial<NodeParts>;
-  /** Called before the node takes its first request. */
-  composed?(node: ComposedNode): void;
-}
+import { counted, LifeCycle, type NodeState, type Start, type SimNodeOptions } from './life-cycle.ts';
+import { bootstrapGroups, startUp, type StartHooks } from './startup.ts';
 
 export class SimNode {
   readonly nodeId: NodeId;

@@ -1,8 +1,9 @@
 /** Builds the production node for one start of a simulated machine, from ports that the checkers observe. */
 import type { Logger } from '../../base/logger.ts';
 import type { PartitionDescriptor } from '../../cluster/map/descriptors.ts';
+import type { Replica } from '../../cluster/replica/replica.ts';
 import { WriteAdmission } from '../../cluster/scheduler/write-admission.ts';
-import { composeNode } from '../../server/node/composition.ts';
+import { composeNode, type ComposedNode } from '../../server/node/composition.ts';
 import type { NodeParts, NodeTransport } from '../../server/node/parts.ts';
 import { awaitJoinApproval, type JoinPhaseOptions } from '../../server/node/lifecycle/join-phase.ts';
 import { addressesOfOthers } from '../../server/node/quarantine/quarantined-directory.ts';
@@ -16,13 +17,24 @@ import { poolThreads } from './machine/processor.ts';
 import { timedMachine } from './machine/timed-machine.ts';
 import { observedStorage, replicaKeys } from './observed-storage.ts';
 import { observedTransport } from './observed-transport.ts';
-import { disturbedHandlers } from './steps.ts';
+import { disturbedHandlers, type StepRunner } from './steps.ts';
 import type { World } from './world.ts';
-import { counted, type LifeCycle, type Start } from './life-cycle.ts';
-import type { SimNode, SimNodeOptions } from './sim-node.ts';
+import { counted, type LifeCycle, type Start, type SimNodeOptions } from './life-cycle.ts';
+
+/** Lets a protocol take part in each start of a node. */
+export interface StartHooks {
+  /** Returns the ports and settings to replace. */
+  parts?(parts: NodeParts): Partial<NodeParts>;
+  /** Called before the node takes its first request. */
+  composed?(node: ComposedNode): void;
+}
 
 export interface Startup extends SimNodeOptions {
-  readonly simNode: SimNode;
+  readonly simNode: StepRunner & {
+    readonly supportedLevel: number;
+    readonly startHooks: readonly StartHooks[];
+    replica(partition: PartitionId): Replica | undefined;
+  };
   readonly life: LifeCycle;
   readonly start: Start;
 }

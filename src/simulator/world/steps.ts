@@ -7,10 +7,10 @@ import { fieldsOf } from '../../base/shapes.ts';
 import type { KvOutcome, KvRequest, RequestOptions } from '../../cluster/routing/requests.ts';
 import { decodeCommand } from '../../core/kv/command.ts';
 import { congestionReasons } from '../../core/ports/failure-reasons.ts';
-import type { PartitionId } from '../../core/ports/ids.ts';
+import type { PartitionId, NodeId } from '../../core/ports/ids.ts';
 import type { TransportHandlers } from '../../core/ports/transport.ts';
 import { isPartitionId } from '../../network/rpc/shapes.ts';
-import type { SimNode } from './sim-node.ts';
+import type { ServicePorts } from '../../server/service/backend.ts';
 
 export interface StepFaults {
   onStep(step: Step): Interference | undefined;
@@ -21,11 +21,11 @@ export interface StepFaults {
 export interface Step {
   /** Equal for the steps that run the same code, such as `peer forward write two_phase prepare`. */
   readonly kind: string;
-  /** Whether a peer has sent it to `node`. Otherwise `node` has yet to route it. */
+  /** Whether a peer has sent it to the node. Otherwise the node has yet to route it. */
   readonly isFromPeer: boolean;
   /** False for the requests that are known to be reads. */
   readonly mayWrite: boolean;
-  readonly node: SimNode;
+  readonly nodeId: NodeId;
   readonly partition: PartitionId | undefined;
   readonly key: Uint8Array | undefined;
 }
@@ -40,16 +40,26 @@ export interface Interference {
   readonly lostAfterMs?: number | undefined;
 }
 
+/** The part of a `SimNode` that runs its steps. */
+export interface StepRunner {
+  readonly nodeId: NodeId;
+  stepFaults(): StepFaults | undefined;
+  servicePorts(): ServicePorts | undefined;
+  runLater(delayMs: number, event: () => void): void;
+  counted<T>(work: Promise<T>): Promise<T>;
+}
+
 const lost = Symbol('lost');
 
-export function disturbedHandlers(node: SimNode, handlers: TransportHandlers): TransportHandlers {
+export function disturbedHandlers(node: StepRunner, handlers: TransportHandlers): TransportHandlers {
+  const { nodeId } = node;
   const faults = node.stepFaults();
   if (faults === undefined) return handlers;
   return {
     ...handlers,
     async onRequest(from, kind, payload, lane) {
       const run = (): Promise<unknown> => handlers.onRequest(from, kind, payload, lane);
-      const interference = faults.onStep({ ...describe(`peer ${kind}`, payload), node, isFromPeer: true });
+      const interference = faults.onStep({ ...describe(`peer ${kind}`, payload), nodeId, isFromPeer: true });
       if (interference === undefined) return run();
       if (interference.isRefused === true) throw new Error(congestionReasons.requests);
       // The bulk lane reuses the memory of a request once it has ended.
@@ -61,13 +71,14 @@ export function disturbedHandlers(node: SimNode, handlers: TransportHandlers): T
 }
 
 export function disturbedStep(
-  node: SimNode,
+  node: StepRunner,
   request: KvRequest,
   options: RequestOptions,
   run: () => Promise<KvOutcome>,
 ): Promise<KvOutcome> {
+  const { nodeId } = node;
   const faults = node.stepFaults();
-  const interference = faults?.onStep({ ...describe('step', { ...options, ...request }), node, isFromPeer: false });
+  const interference = faults?.onStep({ ...describe('step', { ...options, ...request }), nodeId, isFromPeer: false });
   if (interference === undefined) return run();
   if (interference.isRefused === true) return Promise.resolve({ type: 'shutting_down' });
   // Only the connection to a peer can break while a step waits, and only a write can have an unknown outcome.
@@ -84,7 +95,7 @@ function losingAtEnd(interference: Interference): Interference {
 }
 
 function runStep<Result>(
-  node: SimNode,
+  node: StepRunner,
   { startMs = 0, responseMs = 0, lostAfterMs }: Interference,
   run: () => Promise<Result>,
 ): Promise<Result | typeof lost> {

@@ -69,7 +69,7 @@ class HeldSteps implements FaultHooks {
     if (!this.#isStarted || !this.#isDisturbed(step.kind)) return undefined;
     if (random.chance(refusedShare)) {
       record();
-      world.trace.note(() => `${step.node.nodeId} refuses ${step.kind}`);
+      world.trace.note(() => `${step.nodeId} refuses ${step.kind}`);
       return { isRefused: true };
     }
     const durationMs = drawDurationMs(holdMsMin, holdMsMax);
@@ -78,12 +78,12 @@ class HeldSteps implements FaultHooks {
     const wait = random.pick(target === undefined ? ownWaits : step.mayWrite ? waitsOfWrites : waitsOfReads);
     this.#held += 1;
     if (lostAfterMs !== undefined) this.#lost += 1;
-    world.trace.note(() => `${step.node.nodeId} holds ${step.kind} for ${Math.round(durationMs)} ms at: ${wait}`);
+    world.trace.note(() => `${step.nodeId} holds ${step.kind} for ${Math.round(durationMs)} ms at: ${wait}`);
     if (target === undefined) hold(durationMs, () => undefined);
     else this.#aimAt(target);
     if (wait === 'start') return { startMs: durationMs, lostAfterMs };
     if (wait === 'response') return { responseMs: durationMs, lostAfterMs };
-    world.holds?.hold((target ?? step).node.nodeId, wait, durationMs);
+    world.holds?.hold((target?.node ?? step).nodeId, wait, durationMs);
     return { lostAfterMs };
   }
 
@@ -98,11 +98,11 @@ class HeldSteps implements FaultHooks {
   }
 
   /** The leader that will run the step. Undefined for a step of no partition, or one that is about to be redirected. */
-  #locate({ node, isFromPeer, partition, key }: Step, durationMs: number): Waiting | undefined {
+  #locate({ nodeId, isFromPeer, partition, key }: Step, durationMs: number): Waiting | undefined {
     const { world, nodes } = this.#context;
     const id = partition ?? (key && world.map.partitionOf(keyHash(key)).id);
     if (id === undefined) return undefined;
-    const leader = (isFromPeer ? [node] : nodes).find((one) => one.replica(id)?.leads === true);
+    const leader = nodes.find((one) => (!isFromPeer || one.nodeId === nodeId) && one.replica(id)?.leads === true);
     return leader && { node: leader, partition: id, durationMs };
   }
 
