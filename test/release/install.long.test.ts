@@ -156,7 +156,8 @@ describe('installed globally', () => {
 
   test('the client and the Keyv store load without server code and without any dependency', async () => {
     const alone = join(root, 'client-only');
-    for (const path of ['package.json', 'dist/client', 'dist/api', 'dist/base']) {
+    const parts = ['client', 'libraries', 'api', 'topology', 'core/kv/key-hash.js', 'base'];
+    for (const path of ['package.json', ...parts.map((part) => `dist/${part}`)]) {
       cpSync(join(prefix, 'lib/node_modules/flotilla', path), join(alone, 'node_modules/flotilla', path), {
         recursive: true,
         filter: (source) => !source.endsWith(join('dist', 'base', 'logger.js')),
@@ -174,9 +175,9 @@ test('the tarball holds the built program and its license, and no sources or tes
     'README.md',
     'dist/bundle/LICENSES.txt',
     'package.json',
+    'src/chaos/disk.c',
     'src/command.js',
     'src/flotilla.js',
-    'src/chaos/disk.c',
   ]);
 });
 
