@@ -92,6 +92,9 @@ test('two nodes on a volume with space for one more copy get one, and doctor say
   const waiting = async () => (await store.cluster.waiting()).map(({ detail }) => detail).join();
   const state = async () => [await copies(), (await store.cluster.operations()).length, await waiting()];
   await expect.poll(state, patience).toEqual([2, 0, expect.stringContaining('file system that it shares with')]);
+  // The missing amount changes by several MiB until the first copy has been flushed and compacted.
+  await disks.untilQuiet();
+  await disks.setFree(store, 'n1', disks.freeBytes('n1'));
   const { stdout } = await run(['doctor', '--server', cluster.nodes[0]!.url, '--timeout', '30s']);
   expect(stdout).toMatch(/^WARN +changes +.* waits .*needs \d+ MiB more .* that it shares with/m);
 
