@@ -225,11 +225,25 @@ export const stories: readonly Story[] = [
     },
     without: {
       acknowledged: false,
-      read: [{ type: 'value', term: 2, record: undefined, logTime: expect.any(Number) as number }],
+      read: [
+        {
+          type: 'value',
+          origin: { partition: 1, term: 2, nodeId: n1 },
+          record: undefined,
+          logTime: expect.any(Number) as number,
+        },
+      ],
     },
     planted: {
       acknowledged: true,
-      read: [{ type: 'value', term: 2, record: undefined, logTime: expect.any(Number) as number }],
+      read: [
+        {
+          type: 'value',
+          origin: { partition: 1, term: 2, nodeId: n1 },
+          record: undefined,
+          logTime: expect.any(Number) as number,
+        },
+      ],
     },
   },
   {
