@@ -110,6 +110,11 @@ describe('the decision', () => {
     expect(decided(longer, twoOf).name).not.toBe(one.name);
   });
 
+  // Survivors that run different builds must agree on it, so renaming a field must not change it.
+  test('keeps its id from build to build', () => {
+    expect(decided(left(...others), twoOf).name).toBe('0f42f934');
+  });
+
   test('recovers only partitions without a majority, each from its surviving replica', () => {
     const { verdicts } = decided(left(...others), twoOf);
     for (const { partition, type } of verdicts) {
