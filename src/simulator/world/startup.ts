@@ -148,7 +148,7 @@ function waitToJoin(startup: Startup, parts: Omit<JoinPhaseOptions, 'onListening
     ...parts,
     onListening: () => {
       start.joinAddresses = configured;
-      return Promise.resolve(life.note('waits to be let in'));
+      return Promise.resolve(life.note('waits for its join to be approved'));
     },
     onAnnounced: (announced) => (start.joinAddresses = [...configured, ...announced]),
   });
