@@ -116,7 +116,11 @@ export const clusterMutants = {
   'shrink-to-dead': {
     description: 'A group shrinks to voters that are down, and its joint configuration then commits nothing.',
     edits: [
-      { file: 'cluster/controller/moves/move', find: '2 * live > wanted.length && live >= needed', replace: 'true' },
+      {
+        file: 'cluster/controller/moves/move',
+        find: '2 * live > wanted.length && (live === wanted.length || !losesCopy)',
+        replace: 'true',
+      },
     ],
   },
   'doubt-by-target': {

@@ -273,3 +273,24 @@ test.each([
   const context = { promotionLagMax, isLow: () => false, isUp: (nodeId: string) => !down.includes(nodeId) };
   expect(nextStep(view, names('n1', 'n2', 'n3'), context).type).toBe(type);
 });
+
+describe('while the remaining voter n3 does not respond, the surplus copy on n4', () => {
+  const silent = { recentlyActive: false, ...match(0) };
+  const shrink = (ofN4: object, isPurge: boolean): string => {
+    const view = viewOf({ voters: { ...three, 4: 'n4' }, progress: { 3: silent, 4: ofN4 } });
+    const context = { promotionLagMax, isLow: () => false, isUp: () => true, isPurge };
+    return nextStep(view, names('n1', 'n2', 'n3'), context).type;
+  };
+
+  test('is kept although it lags', () => {
+    expect([shrink(match(0), false), shrink(match(0), true)]).toEqual(['wait', 'wait']);
+  });
+
+  test('is kept although a new leader has not heard from it yet', () => {
+    expect(shrink(silent, false)).toBe('wait');
+  });
+
+  test('is given up if it is being purged, and so never responds', () => {
+    expect(shrink(silent, true)).toBe('change');
+  });
+});

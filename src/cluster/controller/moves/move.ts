@@ -23,6 +23,8 @@ export interface StepContext {
   readonly isLow: (nodeId: NodeId) => boolean;
   /** Whether the controller is connected to the node. */
   readonly isUp: (nodeId: NodeId) => boolean;
+  /** The move removes a replica that was wiped or quarantined. Such a replica never responds, although its node may. */
+  readonly isPurge?: boolean;
 }
 
 export type NextStep =
@@ -68,25 +70,24 @@ export function nextStep(view: GroupView, target: readonly NodeId[], context: St
 }
 
 /**
- * A joint configuration commits nothing without a majority of the new voters, and cannot be rolled back. Nor is a live
- * copy given up while a remaining voter is down, because that one may have lost its disk.
+ * A joint configuration commits nothing without a majority of the new voters, and cannot be rolled back.
+ *
+ * Safety: a remaining voter that is not live may have lost its disk, so no available copy is given up meanwhile. A copy
+ * counts even if it lags, or if a leader that was just elected has not heard from it yet.
  */
 function mayShrink(view: GroupView, wanted: readonly ReplicaId[], context: StepContext): boolean {
-  const live = countLive(view, wanted, context);
-  const needed = Math.min(wanted.length, countLive(view, view.configuration.voters, context));
-  return 2 * live > wanted.length && live >= needed;
-}
-
-function countLive(view: GroupView, voters: readonly ReplicaId[], context: StepContext): number {
-  return [...hostsOf(view.configuration, voters)].filter(([id, host]) => {
-    if (id === view.leader) return true;
-    const known = view.progress.find(({ replicaId }) => replicaId === id);
-    return (
-      known?.recentlyActive === true &&
-      context.isUp(host) &&
-      view.lastIndex - known.matchIndex <= context.promotionLagMax
-    );
-  }).length;
+  const voters = [...hostsOf(view.configuration, view.configuration.voters)];
+  const progressOf = (id: ReplicaId) => view.progress.find(({ replicaId }) => replicaId === id);
+  const isLive = ([id, host]: readonly [ReplicaId, NodeId]): boolean => {
+    const known = progressOf(id);
+    const isNear = known?.recentlyActive === true && view.lastIndex - known.matchIndex <= context.promotionLagMax;
+    return id === view.leader || (isNear && context.isUp(host));
+  };
+  const isAvailable = ([id, host]: readonly [ReplicaId, NodeId]): boolean =>
+    id === view.leader || (context.isUp(host) && (context.isPurge !== true || progressOf(id)?.recentlyActive === true));
+  const live = [...hostsOf(view.configuration, wanted)].filter(isLive).length;
+  const losesCopy = voters.some((voter) => !wanted.includes(voter[0]) && isAvailable(voter));
+  return 2 * live > wanted.length && (live === wanted.length || !losesCopy);
 }
 
 /** The transferee for a leader that the move removes. Undefined if the leader stays, or no active voter does. */

@@ -71,7 +71,7 @@ export class Moves {
     const view = await members.view(id, deadlineAt);
     this.tracker.observe(move, tracked, isUnanswered(view) ? undefined : view);
     if (isUnanswered(view)) return this.#setProgress(id, waiting('waiting', 'no leader of the partition responds'));
-    const next = nextStep(view, target, { ...limits, isLow, isUp });
+    const next = nextStep(view, target, { ...limits, isLow, isUp, isPurge: move.record.reason === 'purge' });
     if (next.type === 'wait') return this.#setProgress(id, next);
     if (next.type === 'done') {
       this.#setProgress(id, { step: 'record', progress: 1, lag: 0, blockedBy: undefined });
