@@ -1,10 +1,11 @@
 /** The controller reaches the desired state from the current state alone, whichever events it missed. */
 import { describe, expect, test } from 'vitest';
+import type { MoveRecord } from '../../../src/cluster/map/records.ts';
 import { defaults } from '../../../src/config/config.ts';
 import type { ReplicaId } from '../../../src/core/raft/types.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import { hint } from '../routing/router-world.ts';
-import { ControllerWorld, fourNodes } from './controller-world.ts';
+import { ControllerWorld, fourNodes, unresponsive } from './controller-world.ts';
 import { Joiner } from '../metadata/metadata-world.ts';
 import { moveRecord, nodeRecord } from '../metadata/samples.ts';
 
@@ -258,27 +259,47 @@ test('a move is rolled back when its destination is drained, although that is wi
   expect([world.state.moves.size, world.astray(), world.standing('n4')]).toEqual([0, [], 'removed']);
 });
 
+/** Records moves from five voters to n1, n2 and n3, while n3 is down. `before` may change the world first. */
+async function shrinkWithoutN3(reason: MoveRecord['reason'], before?: (world: ControllerWorld) => void) {
+  const world = new ControllerWorld(1);
+  for (const name of ['n4', 'n5']) {
+    world.join(name);
+    await world.add(name);
+  }
+  await world.rest();
+  await world.ask({ type: 'set_replicas', factor: 5 });
+  await world.rest();
+  moveLeadersToN1(world);
+  world.up.delete('n3');
+  before?.(world);
+  const moves = [0, 1].map((id) => ({ type: 'move', record: moveRecord(id, ['n1', 'n2', 'n3'], { reason }) }) as const);
+  const factor = { type: 'replication', record: { factor: 3 } } as const;
+  const changes = [
+    ...moves.map((record) => ({ type: 'put', record, revision: 0 }) as const),
+    { type: 'put', record: factor, revision: world.state.replication!.revision } as const,
+  ];
+  await world.writer.write(changes, Infinity);
+  await world.rest();
+  return world;
+}
+
+test.each([
+  ['repair', 5],
+  ['purge', 3],
+] as const)('a %s whose surplus replicas are silent on running nodes leaves %i voters', async (reason, voters) => {
+  const world = await shrinkWithoutN3(reason, (starting) => {
+    const group = starting.group(1);
+    const isSurplus = (id: number): boolean => ['n4', 'n5'].includes(group.voters.get(id)!);
+    const progress = group.view().progress.map((one) => (isSurplus(one.replicaId) ? { ...one, ...unresponsive } : one));
+    group.viewed = { progress };
+  });
+  expect(world.group(1).voters.size).toBe(voters);
+});
+
 describe('a shrink from five replicas to three ends although one of the three', () => {
   /** The move that keeps n1, n2 and n3 waits, because n3 does not respond. */
   async function shrinking(): Promise<ControllerWorld> {
-    const world = new ControllerWorld(1);
-    for (const name of ['n4', 'n5']) {
-      world.join(name);
-      await world.add(name);
-    }
-    await world.rest();
-    await world.ask({ type: 'set_replicas', factor: 5 });
-    await world.rest();
-    moveLeadersToN1(world);
-    world.up.delete('n3');
-    const moves = [0, 1].map((id) => ({ type: 'move', record: moveRecord(id, ['n1', 'n2', 'n3']) }) as const);
-    const factor = { type: 'replication', record: { factor: 3 } } as const;
-    const changes = [
-      ...moves.map((record) => ({ type: 'put', record, revision: 0 }) as const),
-      { type: 'put', record: factor, revision: world.state.replication!.revision } as const,
-    ];
-    await world.writer.write(changes, Infinity);
-    await world.rest();
+    const world = await shrinkWithoutN3('balance');
     expect([world.state.moves.size, world.group(1).voters.size]).toEqual([2, 5]);
     return world;
   }
