@@ -6,6 +6,7 @@
  * as the leader would later. Only `outlive` waits for the leader's own sweep.
  */
 import { sessionId, sessionKey } from '../../api/session-keys.ts';
+import type { Origin } from '../../cluster/replica/outcomes.ts';
 import { keyHash } from '../../core/kv/key-hash.ts';
 import { encodeCommand } from '../../core/kv/command.ts';
 import type { TransactionCommand } from '../../core/kv/commands/transaction.ts';
@@ -30,6 +31,17 @@ interface Session {
   sent: number;
   applied: number;
   record: 'kept' | 'maybe removed' | 'removed';
+  /** The leader that acknowledged the last change of the record. */
+  changedBy?: Origin;
+}
+
+/**
+ * Whether a response may come from a leader that has not applied the record's last change. A leader that cannot propose
+ * a retry returns the result that it has, without a quorum (`IdempotentRequests.refuse`). Only the leader of another term
+ * can lack a change that was acknowledged.
+ */
+export function mayLackChange(responder: Origin, changedBy: Origin | undefined): boolean {
+  return responder.partition === changedBy?.partition && responder.term !== changedBy.term;
 }
 
 /** A removed session expires all that were issued before it, so other clients use later issue times than this. */
@@ -105,11 +117,13 @@ export class SessionClient {
   /** Returns whether the outcome is known. A sequence number follows only one that was applied, so it is the count. */
   async #request(session: Session, sequence: number): Promise<boolean> {
     const { trace } = this.#options;
-    const mustExpire = session.record === 'removed' || sequence < session.applied;
+    const { changedBy } = session;
+    const isGone = session.record === 'removed' || sequence < session.applied;
     session.sent = Math.max(session.sent, sequence);
     const settled = await sendTransaction(this.#options, session.increments, sessionKey(session.id, 0, sequence));
     if (settled.type !== 'answered' || settled.response.type !== 'done') return false;
-    const { result } = settled.response;
+    const { result, origin, replayed } = settled.response;
+    const mustExpire = isGone && !(replayed && mayLackChange(origin, changedBy));
     trace.text(`session ${result.type}`);
     trace.note(() => `request ${sequence} of session ${session.id}: ${result.type}`);
     if (result.type === 'session_expired') {
@@ -123,7 +137,10 @@ export class SessionClient {
       const expected = mustExpire ? 'session_expired' : sequence;
       throw violation(session, `got ${counts?.join() ?? result.type} for request ${sequence}, instead of ${expected}`);
     }
-    session.applied = sequence;
+    if (sequence > session.applied) {
+      session.applied = sequence;
+      session.changedBy = origin;
+    }
     return true;
   }
 
@@ -144,7 +161,9 @@ export class SessionClient {
     const outcome = await call(this.#options, { node, waitMs: 2 * timeoutMs, run });
     const isRemoved = outcome?.type === 'done' && outcome.result.type === 'swept' && outcome.result.forgotten > 0;
     // After a split, the child has a record of its own.
-    if (isRemoved && partitionOf(lowest) === partition) session.record = 'removed';
+    if (!isRemoved || partitionOf(lowest) !== partition) return;
+    session.record = 'removed';
+    session.changedBy = outcome.origin;
   }
 
   async #checkCounters(session: Session): Promise<void> {
