@@ -1,13 +1,15 @@
 /** A binary heap ordered by key. It lets a merge of k sorted streams take O(log k) comparisons per item. */
-export class KeyHeap<Item extends { readonly key: Uint8Array }> {
+export class KeyHeap<Item extends { readonly key: Uint8Array; readonly losesTies?: boolean }> {
   readonly #items: Item[] = [];
   readonly #before: (one: Item, other: Item) => boolean;
 
-  /** Pops the lowest key first, in byte order, or with `reverse` the highest. */
+  /** Pops the lowest key first, in byte order, or with `reverse` the highest. `losesTies` orders equal keys. */
   constructor(reverse: boolean) {
-    this.#before = reverse
-      ? (one, other) => compare(one.key, other.key) > 0
-      : (one, other) => compare(one.key, other.key) < 0;
+    const direction = reverse ? -1 : 1;
+    this.#before = (one, other) => {
+      const order = direction * compare(one.key, other.key);
+      return order === 0 ? other.losesTies === true && one.losesTies !== true : order < 0;
+    };
   }
 
   get size(): number {

@@ -145,10 +145,14 @@ export async function* scan(
   // One object for all partitions, so that a shared read encodes it once.
   const range = firstRange(query, options);
   const streams = ports.partitions.map((partition) => new Stream(partition, range, options));
-  const heap = new KeyHeap<{ readonly key: Uint8Array; readonly stream: Stream }>(query.reverse);
+  const heap = new KeyHeap<{ readonly key: Uint8Array; readonly stream: Stream; readonly losesTies: boolean }>(
+    query.reverse,
+  );
   const add = (stream: Stream): void => {
     const key = stream.nextKey();
-    if (key !== undefined) heap.push({ key, stream });
+    // Safety: a gap of a split's parent can end at a moved row, whose key the child has. The caller continues after a
+    // gap's key, so that key must be delivered first.
+    if (key !== undefined) heap.push({ key, stream, losesTies: stream.placeholder === 'gap' });
   };
   await readAhead(streams, options);
   streams.forEach(add);

@@ -4,8 +4,14 @@ import { describe, expect, test } from 'vitest';
 import { prefixEnd } from '../../../../src/base/bytes.ts';
 import type { KvOutcome } from '../../../../src/cluster/routing/requests.ts';
 import { KeyHeap } from '../../../../src/server/service/scan/key-heap.ts';
-import { scan, ScanFailure, type ScanPorts, type ScanQuery } from '../../../../src/server/service/scan/merge.ts';
-import type { KeyRange } from '../../../../src/core/kv/types.ts';
+import {
+  scan,
+  ScanFailure,
+  type ScanPorts,
+  type ScanProgress,
+  type ScanQuery,
+} from '../../../../src/server/service/scan/merge.ts';
+import type { KeyRange, RangePage } from '../../../../src/core/kv/types.ts';
 import type { NodeId, PartitionId } from '../../../../src/core/ports/ids.ts';
 import type { Term } from '../../../../src/core/raft/types.ts';
 
@@ -107,6 +113,40 @@ describe('a scan', () => {
       ),
       { numRuns: 300 },
     );
+  });
+
+  // A split's parent keeps the moved rows for a while, and an empty page of it may end at one of them.
+  describe.each([false, true])("with a gap at another partition's key (reverse: %s)", (reverse) => {
+    const key = Buffer.from('k');
+
+    /** What the caller learns, in order, if the child's first page is `childPage`. */
+    async function stepsOf(partitions: readonly number[], childPage: RangePage): Promise<string[]> {
+      const pages = new Map<number, RangePage[]>([
+        [1, [{ values: [], moreAfter: key }]],
+        [2, [childPage]],
+      ]);
+      const read = (partition: PartitionId): Promise<KvOutcome> => {
+        const page = pages.get(partition)?.shift() ?? { values: [], moreAfter: undefined };
+        const origin = { partition, term: 1 as Term, nodeId: 'n1' as NodeId };
+        return Promise.resolve({ type: 'values', origin, page, logTime: 1 });
+      };
+      const ports = { partitions: partitions as PartitionId[], read, limits, frameBytesMax: 1e9 };
+      const progress: ScanProgress = {};
+      const steps: string[] = [];
+      for await (const items of scan({ ...all, reverse }, ports, Infinity, progress)) {
+        steps.push(...items.map(() => 'delivered'), ...(progress.passed === undefined ? [] : ['passed']));
+      }
+      return progress.lock === undefined ? steps : [...steps, 'locked'];
+    }
+
+    test.each([[[1, 2]], [[2, 1]]])('passes it only once it is delivered, in the order %j', async (partitions) => {
+      const page = { values: [{ key, record: recordOf(key) }], moreAfter: undefined };
+      expect(await stepsOf(partitions, page)).toEqual(['delivered', 'passed']);
+    });
+
+    test.each([[[1, 2]], [[2, 1]]])('does not pass it while it is locked, in the order %j', async (partitions) => {
+      expect(await stepsOf(partitions, { values: [], moreAfter: undefined, lockedAt: key })).toEqual(['locked']);
+    });
   });
 
   test('asks no partition for much more than its share of the limit', async () => {
