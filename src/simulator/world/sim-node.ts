@@ -245,6 +245,11 @@ export class SimNode {
     return this.#up()?.node?.replica(partition);
   }
 
+  /** Whether the node has a replica, even while it is down. One whose deletion has begun does not count. */
+  stores(partition: PartitionId): boolean {
+    return this.#life.keys.has(partition);
+  }
+
   /** Asks this node to transfer a leadership, without waiting for the result. Returns false if it is not up. */
   transferLeadership(partition: PartitionId, to: NodeId, timeoutMs: number): boolean {
     const start = this.#life.current;

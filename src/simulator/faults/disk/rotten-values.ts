@@ -73,9 +73,10 @@ class RottenValues implements FaultHooks {
             () => stored()?.equals(older ?? noBytes) === false,
             () => {
               world.scheduler.after(random.between(0, rotsAfterMsMax), () => {
-                // Succeeds only once the value has reached a table file.
+                // Succeeds only once the value has reached a table file. No scrub reads what a removed replica has left.
                 this.#when(
-                  () => node.disk.rot(partition.id, key, () => (vanishes ? undefined : older)),
+                  () =>
+                    node.stores(partition.id) && node.disk.rot(partition.id, key, () => (vanishes ? undefined : older)),
                   () => {
                     world.digests.corrupted(node.nodeId, partition.id);
                   },
