@@ -22,7 +22,6 @@
 import { asBuffer, writeBytes, writeU16, writeU32 } from '../../base/bytes.ts';
 import { ByteReader, CommandFormatError } from './byte-reader.ts';
 import { decodeCommand, type DecodedCommand } from './command.ts';
-import type { BatchCommand } from './commands/batch.ts';
 import type { Operation } from './commands/operation.ts';
 import type { ImpliedChange } from './commands/spec.ts';
 import { anyCommand, type Command } from './commands/table.ts';
@@ -89,21 +88,24 @@ export function changesOf(
   });
 }
 
-/** Recognizes the common case cheaply: a put, a delete or a batch of them, each with its event. */
+/**
+ * Recognizes the common case without comparing keys: only puts and deletes, and an event for each.
+ *
+ * Safety: apart from expiries, an entry has at most one event for a key, and only for a key that it wrote. So with as
+ * many events as operations, each operation had a key of its own and took effect.
+ */
 function isPlainWrite(command: Command, events: readonly StateEvent[]): boolean {
   if (command.type === 'put' || command.type === 'delete') {
     return events.length === 1 && events[0]?.type === command.type;
   }
-  return command.type === 'batch' && isPlainBatch(command, events);
-}
-
-function isPlainBatch({ items }: BatchCommand, events: readonly StateEvent[]): boolean {
-  if (events.length !== items.length) return false;
-  // An event holds the key object of the operation that accessed the key first.
-  return items.every(({ operation }, at) => {
-    const event = events[at];
-    return event?.type === operation.type && event.key === operation.key;
-  });
+  if (command.type === 'two_phase') return command.step === 'commit' && isPlainWrite(command.share, events);
+  if (command.type === 'transaction' ? command.otherwise.length > 0 : command.type !== 'batch') return false;
+  const operations = operationsOf(command);
+  return (
+    events.length === operations.length &&
+    operations.every(({ type }) => type === 'put' || type === 'delete') &&
+    events.every(({ type }) => type !== 'expire')
+  );
 }
 
 /** The operations whose values a change record can refer to. */

@@ -152,7 +152,8 @@ test('derived events equal the original ones for arbitrary entries', () => {
       const compare = [
         { key: bytes(key()), exists: random.chance(0.5), revision: undefined, version: undefined, value: undefined },
       ];
-      return { type: 'transaction', compare, then: operations(), otherwise: operations() };
+      const [then, otherwise] = [operations(), operations()].map((branch) => (random.chance(0.3) ? [] : branch));
+      return { type: 'transaction', compare, then, otherwise };
     }
     if (random.chance(0.2)) {
       const expire = [...partition.records].map(([name, { revision, generation }]) => ({
