@@ -1,5 +1,7 @@
 /**
  * Counts the application's calls in flight, so that `close()` can wait for the writes, and `close({ drainMs })` for all.
+ * Counting requests would not do, because that count reaches zero between two requests of one call. Libraries, such as
+ * collections and queues, report their calls through a hook of the store.
  *
  * A closing store refuses new calls, or a busy application would keep it open until the deadline and then lose calls
  * after all. But a *compound* call, such as `withLock`, consists of further calls, which look like any others. The store
@@ -30,7 +32,10 @@ export class OpenCalls {
   #maybeEndWait: (() => void) | undefined;
   #isDrained = false;
 
-  /** Aborts when the drain begins, which ends the application's watches. */
+  /**
+   * Aborts when the drain begins, which ends the application's watches, because a function may hold its lock for as
+   * long as its watch runs. The watches that the store uses for itself continue.
+   */
   get draining(): AbortSignal {
     return this.#draining.signal;
   }

@@ -177,6 +177,7 @@ export class Contender {
 
   async #betweenRequests(wait: Wait): Promise<NextRequest> {
     const rested = wait.ticket.isLineLong ? await this.#rest(wait) : 'no';
+    // A contender whose line has just moved does not park, which would add a round trip to each hand-off.
     if (rested !== 'no') return rested === 'reset' ? 'wait_unless_crowded' : 'wait';
     this.#parking ??= new Parking(this.#connection, this.name, this.lease.id);
     return (await this.#parking.park(wait.untilMs, wait.limits.signal)) ? 'try' : 'wait';

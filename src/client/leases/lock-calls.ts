@@ -116,6 +116,7 @@ export async function takeLock(
   const partition = String(connection.caller.routing.leaders.partitionOf(lockName.prefix));
   // A `tryLock` with an explicit timeout keeps half of it for its requests.
   const triesByMs = limits.defaultTimeout === true ? Infinity : untilMs + limits.timeoutMs / 2;
+  // A contender that has no slot when its wait ends still tries once.
   const freeSlot = await starts.take(partition, waitMs > 0 ? untilMs : triesByMs, limits.signal);
   const onStarted = (): void => freeSlot?.();
   try {

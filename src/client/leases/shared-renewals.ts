@@ -1,6 +1,7 @@
 /**
  * Lets the `keepAlive` calls of one event loop turn share a request per leader. That request is a single attempt. A call
  * that it does not renew soon continues in a request of its own, where `Caller` handles every kind of failure.
+ * Unlike writes, the calls never wait for a request in flight.
  *
  * Safety: a call never joins a request that has been sent, so the lease's new TTL starts after the call began.
  */

@@ -10,6 +10,7 @@ import { clientLimits } from '../limits.ts';
 
 /** The first samples may be slow because a process has just started, or is briefly busy. */
 const samplesToSettle = 4;
+/** The round trip is the shortest of this many recent samples, because load only ever adds time. */
 const samplesMax = 16;
 /** Distance delays every probe alike, so several come within this factor of the minimum. Load scatters them. */
 const agreementFactor = 1.1;
@@ -143,7 +144,10 @@ export class Distances {
     if (distance !== undefined) distance.isSuspect = false;
   }
 
-  /** The nodes for which a probe could change a choice, starting with those that have waited longest. */
+  /**
+   * The nodes for which a probe could change a choice, starting with those that have waited longest. Probes add load,
+   * so a near node is probed again only after all its responses have been slow for the steady pause.
+   */
   toProbe(): string[] {
     const nowMs = this.#nowMs();
     const isWanted = ({ roundTrip: { ms }, isSuspect, slowSinceMs = nowMs }: Distance): boolean =>

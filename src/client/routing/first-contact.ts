@@ -2,8 +2,13 @@
  * A new store knows no distances, and the address that it tries first may be a far one. If that is slow to identify
  * itself, the other configured addresses are asked too, and may take over the calls that wait for it.
  *
- * Safety: those calls have not been sent. Others take over only for the pinned cluster, or for one that has more than
- * half of the configured addresses and so wins the vote in any order. A near address of another cluster gains nothing.
+ * A first call does not wait for the partition map, but asks its node to forward it. A first `set` thus takes three
+ * round trips if the node leads: the identity check, the request and the replication. Forwarding adds a fourth.
+ * Handshakes are extra, and the check and the call each open a connection.
+ *
+ * Safety: the calls that wait have not been sent. Others take over only for the pinned cluster, or for one that has
+ * more than half of the configured addresses and so wins the vote in any order. A near address of another cluster gains
+ * nothing.
  */
 import { setImmediate, setTimeout } from '../../base/real-timers.ts';
 import { failureOf, type HttpFailure } from '../http/exchange.ts';

@@ -273,6 +273,7 @@ export class Nodes {
   refused(url: string, code: string): void {
     if (!signsOfIsolation.has(code)) return;
     this.distances.suspect(url);
+    // If all nodes are equally near, a node that was removed or cut off would otherwise keep getting calls.
     this.distances.suspectAlone(url);
   }
 

@@ -1,6 +1,9 @@
 /**
  * Limits how many watches of a store are starting at once. Each needs its own connection and perhaps a listing, and
  * thousands would time out together. The limit grows while starts are quick, and shrinks while they are slow.
+ *
+ * A watch's timeout covers only its first start, and the default timeout is extended while other watches start
+ * successfully. A watch that reconnects waits without limit.
  */
 import { performance } from 'node:perf_hooks';
 import { clearInterval, clearTimeout, setInterval, setTimeout } from '../../base/real-timers.ts';
