@@ -43,7 +43,10 @@ export interface ChangePoint {
 export interface EntryChanges {
   readonly index: number;
   readonly changes: readonly Change[];
-  /** Present if changes were filtered out: the place of each remaining one among all, which cursors count. */
+  /**
+   * Present if changes were filtered out: the place of each remaining one among all, which cursors count. A cursor
+   * within the entry would otherwise resume wrongly on a node with another filter.
+   */
   readonly ordinals?: readonly number[];
   /** Absent if the changes are independent of each other, as in a batch. */
   readonly transaction?: EntryTransaction;

@@ -8,7 +8,10 @@ import type { StateEvent } from '../../core/kv/types.ts';
 import type { Entry } from '../../core/raft/types.ts';
 import type { CompactionLimits } from './compaction.ts';
 
-/** Undefined for an entry that concerns every watcher: a new leader, a change of members, or a step of a split. */
+/**
+ * Undefined for an entry that concerns every watcher: a new leader, a change of members, or a step of a split. Such
+ * an entry ends every poll, or a quiet watch would follow a child partition late.
+ */
 export type WatchedEvents = readonly StateEvent[] | undefined;
 
 /**
