@@ -4,6 +4,7 @@
  *
  * Three quarters of a link's places go to any caller, in a fair order once they are all taken. An eighth is a reserve
  * for light callers. The rest is left to the calls that take no place, such as renewals and the node's own.
+ * Unlike those of a window, these places do not lapse, because the transport counts a request until it ends.
  *
  * A peer needs no place here to serve a request that it receives, except to pass it on once around a broken link. So two
  * nodes never wait for each other's places.

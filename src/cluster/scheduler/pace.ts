@@ -4,7 +4,8 @@
  * long, and grow again while none has, as CockroachDB's admission control follows its scheduling latency.
  *
  * Two waits are measured, and neither includes the network or the disk of a quiet cluster: the length of a turn of the
- * event loop, and the time by which a write's commit exceeds the fastest.
+ * event loop, and the time by which a write's commit exceeds the fastest. A call's whole latency would be the wrong
+ * measure, because it includes the distance between nodes, which no allowance can shorten.
  */
 import type { Clock } from '../../base/clock.ts';
 import { nodeAccount, type Account } from './account.ts';
@@ -24,7 +25,10 @@ const waitMsMax = 32;
 const lightTurnMsMax = waitMsMax / 4;
 /** Without a light caller, a turn need only be short enough for heartbeats. */
 const turnMsMax = 60;
-/** The allowances grow by this factor after each period without a long wait. */
+/**
+ * The allowances grow by this factor after each period without a long wait, and so recover in about a second. A light
+ * caller that pauses for longer than that finds them large again.
+ */
 const growth = 1.5;
 const periodMs = 250;
 /** A node is busy from this recent load on. Less would fit in the smallest allowance of a single turn. */

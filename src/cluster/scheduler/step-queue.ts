@@ -56,7 +56,10 @@ export interface WaitingStep extends FairItem {
 
 /** The cost of the light steps that may pass the queue in one turn. Further ones wait like any other. */
 const lightTurnCostMax = 64;
-/** The steps up to this cost get half of a queue together, however many callers send larger ones. */
+/**
+ * The steps up to this cost get half of a queue together, however many callers send larger ones. A get therefore does
+ * not wait for a whole round of callers with costly steps.
+ */
 const smallCostMax = 8;
 /** A larger step is ordered like one of this cost, which bounds the rounds that it waits for its credit. */
 const orderedCostMax = 1024;

@@ -1,7 +1,8 @@
 /**
  * Bounds the cost of the writes between their admission and their commit, so that a small write does not queue behind
  * megabytes in the log, on a link or on a follower. As in TCP Vegas (Brakmo and Peterson, 1995), the window grows while
- * writes take little longer than the fastest. It thus follows the disks and the distance.
+ * writes take little longer than the fastest. It thus follows the disks and the distance. No fixed window would suit
+ * every cluster, because one that is too small makes a burst take further round trips.
  *
  * A commit needs only Raft messages, which wait for no window, so no two nodes wait for each other's.
  */

@@ -1,6 +1,9 @@
 /**
  * A sample of the calls that this node has received in the last minute, and its open watches. Only the node that
  * receives a call counts it, so a forwarded call keeps its caller and counts once.
+ *
+ * A table of counters would have to fix its groups, such as key prefixes, beforehand, and build a key's name for every
+ * call. A report instead merges the samples of all nodes, and only then groups them.
  */
 import { topLimits } from '../../../api/limits.ts';
 import { asBuffer } from '../../../base/bytes.ts';
