@@ -38,6 +38,9 @@ interface FlushSample {
  * It is measured only while writes queue, because the disk is then never idle. Nothing is refused until there is a
  * measurement.
  *
+ * Three alternatives were rejected. A fixed limit fits only one kind of disk. A share per partition can starve a
+ * partition while the disk is idle. The rate of responses makes a cold process look like a slow disk.
+ *
  * A flood on a disk that has just become slow cannot wait for the median. By then the next flush would be so long that
  * leaders would seem stuck and step down. So while a long flush is in flight, its own duration and the latest sample
  * count too.
