@@ -13,6 +13,9 @@
  * expire keys and leases early as the next leader. Followers therefore count time slightly slowly, and catch up with
  * each reading.
  *
+ * A reading is old by the time that its message took, so each new leader loses that delay. It cannot add half of a
+ * round trip instead: the delay may be all in the other direction, and keys would then expire early.
+ *
  * Only the first leader of a new partition starts from wall time. That of a split's child starts from 1 instead, and
  * steps to its parent's time when it opens. Wall time could be ahead of that, and would expire the moved keys early.
  */

@@ -43,7 +43,8 @@ export interface SweeperOptions {
 /**
  * Only commands make log time durable, so restarting all replicas loses the time since the last command. While a key or
  * lease can expire, the leader proposes an empty sweep after this long without a command, which bounds the loss.
- * Idempotency records need no checkpoints: their retention is only a minimum.
+ * Idempotency records need no checkpoints: their retention is only a minimum. A checkpoint uses a revision, but
+ * produces no event for watches.
  *
  * Safety: a checkpoint is stamped like any write, with time that has really elapsed, so no key expires early.
  */

@@ -1,4 +1,7 @@
-/** Reads a lock's queue from the state of a leader on this node, which needs neither a round trip nor a watch. */
+/**
+ * Reads a lock's queue from the state of a leader on this node, which needs neither a round trip nor a watch. Most
+ * locks are free when they are requested, and starting a watch for such a request would be wasted work.
+ */
 import { asBuffer } from '../../../base/bytes.ts';
 import type { Origin } from '../../../cluster/replica/outcomes.ts';
 import type { ServicePorts } from '../backend.ts';
