@@ -1,6 +1,7 @@
 /**
  * Restricts a page's mark to a part of its range, without a request. This is the only place where the client looks into
  * a mark. It replaces the bounds, with which versions 1 and 2 begin (`server/service/scan/mark.ts`), and keeps the rest.
+ * A transaction's function may stop in the middle of a page, and writes to the rest of the page should not fail it.
  *
  * Safety: a page shows every part of its range as of the mark's log positions, and the bounds never widen.
  */

@@ -56,7 +56,10 @@ import {
 } from './steps.ts';
 import { attemptTwoRounds, openTwoRounds } from './two-rounds.ts';
 
-/** Bounds how long a dead coordinator keeps keys locked. An attempt that outlives it is followed by a longer one. */
+/**
+ * Bounds how long a dead coordinator keeps keys locked. The timeout doubles after an attempt that took more than half
+ * of it, or that had to release its keys to wait for a locked one.
+ */
 const firstTimeoutMs = 2000;
 /** Between distant nodes, each share adds the round trips to its leader and to a follower. */
 const shareRoundTrips = 2;
