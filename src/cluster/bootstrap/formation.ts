@@ -13,8 +13,8 @@
  * 3. A wiped F becomes prepared only through such a request. A delayed request from before X was formed carries the
  *    nonce of F's earlier start, so F refuses it.
  * 4. So an F that is wiped after X was formed stays unformed, and gives up bootstrapping when it sees a formed member.
- *    It may then rejoin under new replica ids (`controller/members/admission.ts`). A wiped coordinator gives up when it sees a
- *    prepared member, before it generates another id.
+ *    It may then rejoin under new replica ids (`controller/members/joins.ts`). A wiped coordinator gives up when it
+ *    sees a prepared member, before it generates another id.
  * 5. A prepared F that sees X formed has not been wiped since it prepared (3), and has not voted, because Raft starts
  *    only after `formed`. It may become formed.
  *

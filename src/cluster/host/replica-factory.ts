@@ -42,7 +42,10 @@ export interface WatchedLogs {
 export interface ReplicaFactoryOptions {
   readonly nodeId: NodeId;
   readonly limits: ReplicaLimits;
-  /** The node that campaigns first in every group, instead of each group's preferred leader. */
+  /**
+   * The node that campaigns first in every group, instead of each group's preferred leader. Leaders that are kept
+   * together thus start on one node, although the first placement does not depend on `placement.leaders`.
+   */
   readonly firstLeader: NodeId | undefined;
   readonly shared: SharedOptions;
   readonly snapshots: Pick<SnapshotHost, 'due' | 'pinnedIndex'>;

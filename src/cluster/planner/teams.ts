@@ -1,6 +1,16 @@
 /**
  * Regroups a balanced draft into teams: few distinct replica sets, so that a node has few peers (Copysets, Cidon et al.
  * 2013). Loads stay as they are, except that nodes with equal quotas may swap them.
+ *
+ * With three replicas and equal nodes, a node then has these peers:
+ * - Two, if the number of nodes is a multiple of three, without zones or in three equal zones.
+ * - With any other number and no zones, most have two, but the last four or five nodes have three or four.
+ * - Up to four, if three zones differ in size by one node and the teams overlap like neighbours on a ring.
+ *
+ * A join copies up to about twice the new node's share. It copies more only if that saves many peers, which happens
+ * mostly with unequal weights. Above a dozen nodes, a join into one of three zones would copy too much for a new ring,
+ * so the node shares data with many teams until the other zones have grown too. The minimum that a plan shows counts
+ * only the moves for balance.
  */
 import { balance } from './balance.ts';
 import { firstBy } from './choice.ts';

@@ -1,4 +1,8 @@
-/** Repairs the partitions that the loss of one zone would stop. That outranks quotas, but not the limit per host. */
+/**
+ * Repairs the partitions that the loss of one zone would stop. That outranks quotas, but not the limit per host. With
+ * three zones and three replicas, the only node of a zone therefore holds every partition. A node without a `zone`
+ * label counts as a zone of its own.
+ */
 import type { Draft, DraftPartition, NodeIndex } from './draft.ts';
 
 /**

@@ -38,6 +38,7 @@ const estimatedOperationsMax = 256;
 /** The header fields that only the leader knows. */
 export interface CommandStamp {
   readonly logTime: number;
+  /** Always 1. A split does not change it: a partition that has been split checks its range for every command. */
   readonly rangeEpoch: number;
   readonly generation: number;
   /**

@@ -2,6 +2,8 @@
  * Decides whether the cluster keeps its replicas in teams. Regrouping a large cluster copies about half of its data, so
  * that starts by itself only in a new cluster, or one that has just become large enough. Others wait for an operator's
  * rebalance. The decision is recorded, and then applies to every later plan.
+ *
+ * Such a rebalance copies 20 to 60% of the replicas. Regrouping waits while a node drains, so moves may follow a drain.
  */
 import { memberNodes, type PartitionMap } from '../../map/partition-map.ts';
 import { allowsTeams } from '../../planner/teams.ts';

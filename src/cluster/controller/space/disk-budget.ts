@@ -6,6 +6,10 @@
  * one lost node into a stopped cluster. A move must therefore leave its receiver the reserve and the margin. The
  * exception is the rebuild of a node's own replicas: they fitted before, perhaps without the margin. Any copy must leave
  * the space that LevelDB takes for a while to flush and compact it, if that exceeds the margin.
+ *
+ * The budget omits the compactions of a sender's own data, which the end of a transfer or the deletion of the moved
+ * replica can start. If one takes the sender below its reserve, writes resume when it ends
+ * (`server/node/disk/disk-watch.ts`).
  */
 import type { NodeId } from '../../../core/ports/ids.ts';
 import { compactionBytesOf, flushBytesOf, rewrittenBytesOf } from '../../snapshot/copy-size.ts';
