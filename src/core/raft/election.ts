@@ -159,7 +159,10 @@ export function refusePreVote(member: Member, request: PreVoteRequest): void {
   sendWhenDurable(member, refusal, 0 as LogIndex);
 }
 
-/** Paper 5.2, 5.4.1: one vote per term, for the first candidate whose log is up to date. `request.term` is current. */
+/**
+ * Paper 5.2, 5.4.1: one vote per term, for the first candidate whose log is up to date. `request.term` is current. Only
+ * a granted vote resets the election timer, because a candidate that cannot win must not delay the others.
+ */
 export function handleVoteRequest(member: Member, request: VoteRequest): void {
   const { votedFor } = member.hardState;
   const canVote = votedFor === request.from || (votedFor === noReplica && leaderOf(member) === noReplica);

@@ -1,7 +1,7 @@
 /**
- * The invariants of one member's state and transitions, checked after every input. The checks are O(1) and always on,
- * because a member that violates one must stop before it sends another message. The tests and the simulator check the
- * invariants that span members.
+ * The invariants of one member's state and transitions, checked after most inputs and before any message or write is
+ * returned. The checks are O(1) and always on, because a member that violates one must stop before it sends another
+ * message. The tests and the simulator check the invariants that span members.
  */
 import { assert } from '../../base/assert.ts';
 import { leaderOf, type Member } from './member.ts';

@@ -35,7 +35,10 @@ export class Progress {
    * be assigned again, and two replicas must never be created with the same id.
    */
   held = false;
-  /** The last heartbeat is unacknowledged. Only its first response triggers the resending of lost messages. */
+  /**
+   * The last heartbeat is unacknowledged. Only its first response triggers the resending of lost messages. Reads cause
+   * frequent rounds, whose responses must not each trigger a resend.
+   */
   repairDue = true;
 
   constructor(replicaId: ReplicaId, nextIndex: LogIndex, window: Window) {
