@@ -3,6 +3,11 @@
  * client. It waits until the deletes have ended, and then works in short steps with a rest after each.
  *
  * Requests are not stored. A database finds its garbage in its own files, so it examines all of them after a start.
+ *
+ * These events request a round:
+ * - In the state: a partition has shrunk (`state/shrinkage.ts`), or the area that a snapshot has replaced was swept.
+ * - In the log: the child of a split has dropped its `load` entries (`cluster/host/spent-loads.ts`).
+ * - In both: a replica was deleted, or the node has started and the database has enough to reclaim.
  */
 import type { Clock } from '../base/clock.ts';
 import type { StorageConfig } from '../config/config.ts';

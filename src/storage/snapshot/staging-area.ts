@@ -110,6 +110,8 @@ export class StagingArea {
   /**
    * Resumes the previous run's work: an install that has committed in the log, or a sweep. A sweep that had not begun
    * may be that of an interrupted transfer, so `deferSweep` can schedule it for later.
+   *
+   * The origin of the records is not stored, so a crash between an install and its sweep defers that sweep too.
    */
   recover({ rollForward, unswept }: StoredGroup, deferSweep?: (sweep: () => void) => () => void): void {
     if (rollForward !== undefined) return this.#makeLive(rollForward);
