@@ -1,6 +1,13 @@
 /**
  * Detects that a path no longer leads to the file that the node opened. The system lets a process go on writing to a
  * file that was deleted, moved or unmounted, but a restart looks for it by its path.
+ *
+ * The node checks these paths periodically, off the event loop:
+ * - The data directory, `log/` and `state/`, following symbolic links, and `identity.json` by its content.
+ * - The active segment of the write-ahead log. Older segments only have to exist.
+ * - Each LevelDB's manifest and log file. `CURRENT` only has to exist.
+ *
+ * It checks again before it writes a file of its own by path, so it leaves a replacement alone.
  */
 import fs from 'node:fs';
 import { fileIdentity } from '../../base/platform.ts';
