@@ -1,7 +1,7 @@
 /** Writes a backup file as a stream. */
 import { createHash } from 'node:crypto';
-import { pipeline } from 'node:stream';
-import { createGzip } from 'node:zlib';
+import { pipeline, type TransformOptions } from 'node:stream';
+import { createGzip, type ZlibOptions } from 'node:zlib';
 import {
   encodeChecksum,
   encodeHeader,
@@ -23,10 +23,17 @@ export interface BackupContent {
 const gzipHeader = Buffer.from('1f8b08020000000000ff90c9', 'hex');
 const zlibHeaderBytes = 10;
 
+const gzipOptions: ZlibOptions & TransformOptions = {
+  // The fastest level, because this runs on a node that is serving clients.
+  level: 1,
+  chunkSize: 128 * 1024,
+  // Above the size of a batch, so that the next one is read while a pool thread compresses the previous one.
+  writableHighWaterMark: 1024 * 1024,
+};
+
 /** Yields the bytes of the file. If `batches` throws, so does this, and the output has no trailer. */
 export async function* writeBackup(content: BackupContent): AsyncGenerator<Buffer, void, undefined> {
-  // The fastest level, because this runs on a node that is serving clients.
-  const gzip = createGzip({ level: 1, chunkSize: 128 * 1024 });
+  const gzip = createGzip(gzipOptions);
   // An error destroys `gzip`, and the loop below throws it.
   pipeline(uncompressed(content), gzip, () => undefined);
   let isFirst = true;

@@ -161,6 +161,18 @@ describe('the backup format', () => {
     await expect(readBackup([file], { onHeader: () => Promise.reject(failure) })).rejects.toBe(failure);
   });
 
+  it('reads a few batches ahead of the compression, but not all', async () => {
+    let pulled = 0;
+    function* batches(): Generator<BackupRecord[]> {
+      for (; pulled < 100; pulled += 1) yield [record('key', 'x'.repeat(100_000))];
+    }
+    const chunks = writeBackup({ header: sampleHeader, batches: batches() });
+    await chunks.next();
+    expect(pulled).toBeGreaterThan(2);
+    expect(pulled).toBeLessThan(20);
+    await chunks.return();
+  });
+
   it('writes no trailer when its source fails', async () => {
     function* batches(): Generator<BackupRecord[]> {
       yield samples;
