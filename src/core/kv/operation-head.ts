@@ -11,7 +11,7 @@
  * the same                                                              if bit 2
  * ```
  */
-import { readU32, readU64, writeBytes, writeU16, writeU32, writeU64 } from '../../base/bytes.ts';
+import { writeBytes, writeU16, writeU32, writeU64 } from '../../base/bytes.ts';
 import { CommandFormatError, type ByteReader } from './byte-reader.ts';
 import type { Version } from './revision.ts';
 import { unconditional, type Conditions } from './types.ts';
@@ -78,8 +78,7 @@ export function writeVersion(body: Buffer, at: number, { generation, revision }:
 }
 
 export function readVersion(reader: ByteReader): Version {
-  const bytes = reader.bytes(versionBytes);
-  return { generation: readU32(bytes, 0), revision: readU64(bytes, 4) };
+  return { generation: reader.u32(), revision: reader.u64() };
 }
 
 function wantedBytes(wanted: Wanted): number {
@@ -103,5 +102,9 @@ function readConditions(reader: ByteReader, flags: number): Conditions {
 
 function readWanted(reader: ByteReader): NonNullable<Wanted> {
   const count = reader.u8();
-  return count === 0 ? 'any' : Array.from({ length: count }, () => readVersion(reader));
+  if (count === 0) return 'any';
+  // Every key of a prefix delete has a condition, and `Array.from` takes several times as long as this loop.
+  const versions = [readVersion(reader)];
+  while (versions.length < count) versions.push(readVersion(reader));
+  return versions;
 }

@@ -21,8 +21,14 @@ export interface SpaceReclaimerOptions {
 }
 
 interface Range {
-  from: Buffer;
-  to: Buffer;
+  readonly from: Buffer;
+  readonly to: Buffer;
+}
+
+/** Its keys are Latin-1 strings, which sort like their bytes, and are much cheaper to copy and compare than Buffers. */
+interface DeletedRange {
+  from: string;
+  to: string;
 }
 
 interface Subrange extends Range {
@@ -42,7 +48,7 @@ const fullPassKeyBytes = 256;
 
 export class SpaceReclaimer {
   readonly #options: SpaceReclaimerOptions;
-  readonly #deleted = new Map<string, Range>();
+  readonly #deleted = new Map<string, DeletedRange>();
   /** Where the full pass continues; undefined if none is pending. */
   #fullPassFrom: Buffer | undefined;
   #fullPassEndedAt = -Infinity;
@@ -80,22 +86,22 @@ export class SpaceReclaimer {
 
   /** Records the deleted ranges only after the write, because an earlier compaction would drop nothing. */
   #observeBatch(batch: DatabaseBatch): DatabaseBatch {
-    const ranges = new Map<string, Range>();
+    const ranges = new Map<string, DeletedRange>();
     return {
       put: (key, value) => batch.put(key, value),
       delete: (key) => {
-        include(ranges, key);
+        include(ranges, key.toString('latin1'));
         batch.delete(key);
       },
       write: async () => {
         await batch.write();
-        for (const { from, to } of ranges.values()) this.#include(from, to);
+        for (const range of ranges.values()) this.#include(range);
       },
     };
   }
 
-  #include(from: Buffer, to: Buffer): void {
-    if (from.readUInt32BE(0) === nodePartition) return;
+  #include({ from, to }: DeletedRange): void {
+    if (Buffer.from(from, 'latin1').readUInt32BE(0) === nodePartition) return;
     include(this.#deleted, from);
     include(this.#deleted, to);
   }
@@ -121,9 +127,10 @@ export class SpaceReclaimer {
     const startedAt = nowMs();
     for (const [space, range] of [...this.#deleted]) {
       this.#deleted.delete(space);
+      const keys = { from: Buffer.from(range.from, 'latin1'), to: Buffer.from(range.to, 'latin1') };
       const keyBytes = Math.max(range.from.length, range.to.length);
-      const stoppedAt = await this.#compact({ ...range, keyBytes, isHalf: false });
-      if (stoppedAt !== undefined) this.#include(range.from, range.to);
+      const stoppedAt = await this.#compact({ ...keys, keyBytes, isHalf: false });
+      if (stoppedAt !== undefined) this.#include(range);
     }
     const from = this.#fullPassFrom;
     if (from !== undefined && nowMs() - this.#fullPassEndedAt >= fullPassIntervalMs) {
@@ -151,16 +158,13 @@ export class SpaceReclaimer {
   }
 }
 
-function include(ranges: Map<string, Range>, key: Buffer): void {
+function include(ranges: Map<string, DeletedRange>, key: string): void {
   if (key.length < spaceKeyBytes) return;
-  const space = key.toString('latin1', 0, spaceKeyBytes);
+  const space = key.slice(0, spaceKeyBytes);
   const range = ranges.get(space);
-  // Keys are copied because the caller reuses their memory.
-  if (range === undefined) {
-    const only = Buffer.from(key);
-    ranges.set(space, { from: only, to: only });
-  } else if (key.compare(range.from) < 0) range.from = Buffer.from(key);
-  else if (key.compare(range.to) > 0) range.to = Buffer.from(key);
+  if (range === undefined) ranges.set(space, { from: key, to: key });
+  else if (key > range.to) range.to = key;
+  else if (key < range.from) range.from = key;
 }
 
 /** The midpoint of two keys, read as fractions. Undefined if no key of `keyBytes` bytes sorts between them. */

@@ -78,6 +78,16 @@ describe('deleted data', () => {
     expect(world.merged.slice(3)).toEqual(['1 q-q']);
   });
 
+  test('is compacted between its exact bounds, also if they are not text', async () => {
+    const world = new World();
+    const keyOf = (byte: number): Buffer => valueKey(p1, 0, Buffer.of(byte));
+    const measured = vi.spyOn(world, 'bytesOf');
+    await world.delete(...[0xc3, 0xff, 0x80, 0xa9].map(keyOf));
+    world.space.setDiskLow(true);
+    await world.clock.advance(checkMs);
+    expect(measured.mock.calls).toEqual([[keyOf(0x80), keyOf(0xff)]]);
+  });
+
   test('is tracked only after its batch is written', async () => {
     const world = new World();
     world.space.setDiskLow(true);
