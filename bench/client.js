@@ -215,10 +215,9 @@ async function runAll(contenders, cases, { keys, seconds, turns, 'warm-up': seco
   const warmUps = [];
   for (const { name, ...load } of cases) {
     const limits = { callsMin: warmUpCalls + warmUpCallsPerCaller * load.callers, secondsMax, stepSeconds: 0.5 };
-    for (const contender of contenders) {
-      const warm = await warmUp((step) => contender.run({ ...load, keys, seconds: step }), limits);
-      warmUps.push({ row: name, target: contender.name, ...warm });
-    }
+    const steps = contenders.map((contender) => (step) => contender.run({ ...load, keys, seconds: step }));
+    const totals = await warmUp(steps, limits);
+    warmUps.push(...totals.map((total, at) => ({ row: name, target: contenders[at].name, ...total })));
     for (let turn = 1; turn <= turns; turn += 1) {
       for (const contender of turn % 2 === 1 ? contenders : contenders.toReversed()) {
         // Compaction that one run leaves behind must not slow the next.

@@ -2,7 +2,7 @@
  * Compares this build with a release under busy loads, in alternating turns.
  *
  *   npm run bench -- release [--costs] [--release COMMIT | --baseline DIR] [--loads NAME,NAME] [--seconds 1]
- *       [--turns 11] [--warm-up 30] [--keys 20000] [--partitions 12] [--out FILE]
+ *       [--turns 12] [--warm-up 30] [--keys 20000] [--partitions 12] [--out FILE]
  *
  * Each side has three nodes with default settings and spread leaders, and its own client library in another process.
  * No light client runs beside the load. The loads are:
@@ -13,9 +13,9 @@
  *   hot     64 clients with 8 callers each get and set one key
  *   http    1,026 connections put and get without a client library
  *
- * The loads scan, count and large of `neighbours` run only if --loads names them. For each load both sides warm up, and
- * then take turns in alternating order. Its ratio is the median of the turns' ratios, so a host that changes its speed
- * affects both sides alike.
+ * The loads scan, count and large of `neighbours` run only if --loads names them. For each load both sides warm up in
+ * alternating steps, and then take turns in alternating order. Its ratio is the median of the turns' ratios, so a host
+ * that changes its speed affects both sides alike.
  *
  * Three more run only if --loads names them. Each call lasts until the mirrors of its client have the write:
  *
@@ -38,10 +38,11 @@ import { costLoads } from './lib/cost-loads.js';
 import { busyLoads, loads } from './lib/heavy-loads.js';
 import { Helper } from './lib/helper.js';
 import { mirrorLoads } from './lib/mirror-loads.js';
+import { inTurn } from './lib/pairs.js';
 import { cpuSeconds, waitBriefly } from './lib/processes.js';
 import { Bars, median, namesIn, parseFlags, Table, writeReport } from './lib/report.js';
 import { startFlotilla } from './lib/targets.js';
-import { printUnsteady, warmUpSecondsMax } from './lib/warm-up.js';
+import { printUnsteady, warmUp, warmUpSecondsMax } from './lib/warm-up.js';
 
 const ratioMin = 0.97;
 const mirrorTimeRatioMax = 1.05;
@@ -58,7 +59,8 @@ const defaults = {
   baseline: '',
   loads: '',
   seconds: 1,
-  turns: 11,
+  // An even number, so that each side goes first equally often.
+  turns: 12,
   'warm-up': warmUpSecondsMax,
   keys: 20_000,
   partitions: 12,
@@ -126,9 +128,9 @@ export async function compareWithRelease(args) {
   const rows = [];
   const warmUps = [];
   try {
-    for (const side of sides) await side.start();
+    await startTogether(sides);
     for (const load of names) {
-      for (const side of sides) warmUps.push({ row: load, target: side.name, ...(await side.begin(load)) });
+      warmUps.push(...(await warmUpBoth(sides, load, flags)));
       const { title, countsRequests } = allLoads[load];
       const turns = countsRequests ? Math.min(flags.turns, countingTurnsMax) : flags.turns;
       const row = { load, title, ...summaryOf(await takeTurns(sides, { ...flags, turns })) };
@@ -153,12 +155,26 @@ async function releasedCheckout({ baseline, release: commit }) {
   return cachedBuild(commit);
 }
 
+/** Neither side idles while the other starts. A failure waits for the other side, whose nodes must be stopped. */
+async function startTogether(sides) {
+  const starts = sides.map((side) => side.start());
+  await Promise.allSettled(starts);
+  await Promise.all(starts);
+}
+
+async function warmUpBoth(sides, load, { 'warm-up': secondsMax }) {
+  const [{ warmUpCalls }] = await Promise.all(sides.map((side) => side.begin(load)));
+  const steps = sides.map((side) => (seconds) => side.step(seconds));
+  const totals = await warmUp(steps, { callsMin: warmUpCalls, secondsMax });
+  return totals.map((total, at) => ({ row: load, target: sides[at].name, ...total }));
+}
+
 /** Returns a pair of runs for each turn: this build's, and the release's. */
 async function takeTurns(sides, { seconds, turns }) {
   const pairs = [];
-  for (let turn = 0; turn < turns; turn += 1) {
+  for (let turn = 1; turn <= turns; turn += 1) {
     const pair = [];
-    for (const at of turn % 2 === 0 ? [0, 1] : [1, 0]) {
+    for (const at of inTurn([0, 1], turn)) {
       // Compaction that one run leaves behind must not slow the next.
       await waitBriefly(sides.flatMap((side) => side.pids()));
       pair[at] = await sides[at].run(seconds);
@@ -213,10 +229,13 @@ class Side {
     return this.#target.pids();
   }
 
-  /** Resolves to the result of the warm-up. */
-  async begin(load) {
-    await this.#askNewProcess({ job: 'prepare', name: load });
-    return this.#clients.ask({ job: 'warmUp', secondsMax: this.#flags['warm-up'] });
+  begin(load) {
+    return this.#askNewProcess({ job: 'prepare', name: load });
+  }
+
+  /** A step of the warm-up. */
+  step(seconds) {
+    return this.#clients.ask({ job: 'run', seconds });
   }
 
   /** Except for the rate, each figure is per call. */
@@ -246,6 +265,6 @@ class Side {
     await this.#clients?.stop();
     this.#clients = new Helper('heavy-client.js');
     const urls = this.#target.cluster.nodes.map(({ url }) => url);
-    await this.#clients.ask({ library: 'flotilla', urls, checkout: this.#checkout, keys: this.#flags.keys, ...job });
+    return this.#clients.ask({ library: 'flotilla', urls, checkout: this.#checkout, keys: this.#flags.keys, ...job });
   }
 }

@@ -81,7 +81,8 @@ function casesOf(flags) {
 }
 
 async function compareRoutes(load, { seconds, turns, 'warm-up': secondsMax }) {
-  for (const route of routes) await warmUp((stepSeconds) => run(load, route, stepSeconds), { secondsMax });
+  const steps = routes.map((route) => (stepSeconds) => run(load, route, stepSeconds));
+  await warmUp(steps, { secondsMax });
   const runs = { forward: [], redirect: [] };
   for (let turn = 0; turn < turns; turn += 1) {
     for (const route of turn % 2 === 0 ? routes : routes.toReversed()) {

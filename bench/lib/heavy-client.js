@@ -66,10 +66,12 @@ const jobs = {
 
   async prepare({ name, ...target }) {
     load = await (loads[name] ?? busyLoads[name] ?? costLoads[name] ?? mirrorLoads[name]).prepare(contextOf(target));
-    return { isTimed: load.isTimed, isSteady: load.burst === undefined };
+    return { isTimed: load.isTimed, isSteady: load.burst === undefined, warmUpCalls: load.warmUpCalls };
   },
 
-  warmUp: ({ secondsMax }) => warmUp((seconds) => runSteady(load, seconds), { secondsMax, callsMin: load.warmUpCalls }),
+  async warmUp({ secondsMax }) {
+    await warmUp([(seconds) => runSteady(load, seconds)], { secondsMax, callsMin: load.warmUpCalls });
+  },
 
   async run({ seconds }) {
     const speed = await (load.burst === undefined ? runSteady(load, seconds) : runBurst(load));

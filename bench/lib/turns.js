@@ -1,6 +1,7 @@
 /** The method of `ycsb`, `everyday` and `fleet`: for each row, Flotilla's layouts and etcd3 warm up and take turns. */
 import { Contender } from './contender.js';
 import { allLayouts, chooseSides } from './library-runs.js';
+import { inTurn } from './pairs.js';
 import { waitAtRest, waitBriefly } from './processes.js';
 import { median, parseFlags, Table } from './report.js';
 import { etcdVersion } from './targets.js';
@@ -50,7 +51,7 @@ export async function compareRows(args, rows, { defaults, program } = {}) {
   try {
     for (const name of names) {
       const inRow = contenders.filter(({ isFlotilla }) => isFlotilla || rows[name].withoutPeer !== true);
-      for await (const warm of warmUpEach(rows[name], inRow, flags)) warmUps.push({ row: name, ...warm });
+      for (const warm of await warmUpAll(rows[name], inRow, flags)) warmUps.push({ row: name, ...warm });
       for await (const run of takeTurns(rows[name], inRow, flags)) {
         runs.push({ row: name, ...run });
         table.row([name, run.target, run.turn, ...cells(run)]);
@@ -79,27 +80,26 @@ function chooseRows(rows, { rows: list, seconds, turns, keys, partitions, 'secon
   return all.filter((name) => chosen.includes(name));
 }
 
-/** Begins the row for each contender, and yields its warm-up. */
-async function* warmUpEach(row, contenders, { 'warm-up': secondsMax }) {
+/** Begins the row for all contenders, and returns their warm-ups. */
+async function warmUpAll(row, contenders, { 'warm-up': secondsMax }) {
   for (const contender of contenders) await (row.atStart ? contender.stop() : contender.begin(row));
-  if (row.atStart) return;
-  for (const contender of contenders) {
-    if (row.isPrepared) {
-      // Its calls use up their data, so it gets one turn instead.
-      await contender.prepare();
-      await contender.run(row, secondsMax);
-    } else {
-      const warm = await warmUp((seconds) => contender.run(row, seconds), { callsMin: row.warmUpCalls, secondsMax });
-      yield { target: contender.name, ...warm };
-    }
+  if (row.atStart) return [];
+  if (row.isPrepared) {
+    // Its calls use up their data, so each contender gets one turn instead.
+    for (const contender of contenders) await contender.prepare();
+    for (const contender of contenders) await contender.run(row, secondsMax);
+    return [];
   }
+  const steps = contenders.map((contender) => (seconds) => contender.run(row, seconds));
+  const totals = await warmUp(steps, { callsMin: row.warmUpCalls, secondsMax });
+  return totals.map((total, at) => ({ target: contenders[at].name, ...total }));
 }
 
 async function* takeTurns(row, contenders, flags) {
   const { turns } = flags;
   const seconds = row.isLarge ? flags['seconds-large'] : flags.seconds;
   for (let turn = 1; turn <= turns; turn += 1) {
-    for (const contender of turn % 2 === 1 ? contenders : contenders.toReversed()) {
+    for (const contender of inTurn(contenders, turn)) {
       if (row.isPrepared) await contender.prepare();
       // Compaction that one run leaves behind must not slow the next.
       await (row.isLarge || row.isPrepared ? waitAtRest : waitBriefly)(contenders.flatMap((each) => each.pids()));

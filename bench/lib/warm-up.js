@@ -3,6 +3,7 @@
  * host with cold code. Every store gets the same rule.
  */
 import { median } from './median.js';
+import { inTurn } from './pairs.js';
 
 /** The default of `--warm-up`. It is a limit, which a healthy host does not reach. */
 export const warmUpSecondsMax = 30;
@@ -16,20 +17,25 @@ const comparedStepsMax = 5;
 const riseMax = 1.05;
 
 /**
- * Repeats `run(seconds)`, which resolves to `{ calls, seconds }`, until it has made `callsMin` calls and the rate has
- * stopped rising. Gives up after `secondsMax`. Resolves to `{ calls, seconds, isSteady }`.
+ * Warms up the sides of a comparison in alternating steps. Each of `runs` takes the seconds of a step, and resolves to
+ * `{ calls, seconds }`. A side is steady once it has made `callsMin` calls and its rate has stopped rising. The warm-up
+ * ends when every side is steady or has run for `secondsMax`. Resolves to `{ calls, seconds, isSteady }` for each side.
+ *
+ * A side that is done goes on with the others, because one that idles for long before its turns is slower in them.
  */
-export async function warmUp(run, { callsMin = warmUpCalls, secondsMax = warmUpSecondsMax, stepSeconds = 0.25 } = {}) {
-  const rates = [];
-  const total = { calls: 0, seconds: 0, isSteady: false };
-  while (!total.isSteady && total.seconds < secondsMax) {
-    const { calls, seconds } = await run(stepSeconds);
-    rates.push(calls / seconds);
-    total.calls += calls;
-    total.seconds += seconds;
-    total.isSteady = total.calls >= callsMin && rates.length >= stepsMin && !isRising(rates);
+export async function warmUp(runs, { callsMin = warmUpCalls, secondsMax = warmUpSecondsMax, stepSeconds = 0.25 } = {}) {
+  const sides = runs.map((run) => ({ run, rates: [], total: { calls: 0, seconds: 0, isSteady: false } }));
+  const isDone = ({ total }) => total.isSteady || total.seconds >= secondsMax;
+  for (let step = 1; !sides.every(isDone); step += 1) {
+    for (const { run, rates, total } of inTurn(sides, step)) {
+      const { calls, seconds } = await run(stepSeconds);
+      rates.push(calls / seconds);
+      total.calls += calls;
+      total.seconds += seconds;
+      total.isSteady ||= total.calls >= callsMin && rates.length >= stepsMin && !isRising(rates);
+    }
   }
-  return total;
+  return sides.map(({ total }) => total);
 }
 
 /** Compares the last steps with as many before them. The first third of all steps is never among them. */
