@@ -24,7 +24,7 @@
  */
 import { resolve } from 'node:path';
 import { barChart } from './lib/charts.js';
-import { importBuilt } from './lib/checkout.js';
+import { importEntry } from './lib/checkout.js';
 import { Helper } from './lib/helper.js';
 import { cpuSeconds, peakMemoryMiB, waitAtRest } from './lib/processes.js';
 import { Bars, median, parseFlags, Table, writeReport } from './lib/report.js';
@@ -140,7 +140,7 @@ function parseTargets(text) {
 }
 
 async function startNodes({ settings, secure, partitions = 12, checkout }) {
-  const { startCluster } = await importBuilt('testing/cluster.js', checkout);
+  const { startCluster } = await importEntry('./testing', checkout);
   const cluster = await startCluster({ settings, secure, partitions, timeoutMs: 60_000 });
   try {
     const options = secure ? { tls: { ca: cluster.ca }, token: await createNarrowToken(cluster) } : {};

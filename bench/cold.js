@@ -9,7 +9,7 @@
  * names it, and without etcd: `restart` overwrites keys right after a restart of all nodes.
  *
  * `flotilla` has --partitions partitions, and `spread` has twelve. Both have spread leaders. --baseline adds the server
- * and client of another built checkout.
+ * and client of another built checkout, with --partitions partitions, and compares `flotilla` with it turn by turn.
  *
  * A row divides the keys into parts, and visits them in random order, none twice. Each target first warms up with
  * 5,000 calls, or 20,000 with several callers, unless its share of the parts or --warm-up seconds end sooner. Then the
@@ -18,10 +18,11 @@
  *
  * Exits with 1 if a call fails or a goal is missed.
  */
-import { resolve } from 'node:path';
 import { below, numbersBelow } from './lib/application.js';
+import { baselineOf } from './lib/checkout.js';
 import { Helper } from './lib/helper.js';
 import { chooseTargets } from './lib/library-runs.js';
+import { inTurn, pairedRatio } from './lib/pairs.js';
 import { cpuSeconds, waitAtRest, waitBriefly } from './lib/processes.js';
 import { Bars, median, namesIn, parseFlags, Table, writeReport } from './lib/report.js';
 import { etcdVersion, startEtcd, startFlotilla } from './lib/targets.js';
@@ -68,7 +69,7 @@ export async function cold(args) {
   const chosen = ['load', ...namesIn(flags, 'rows', allRows)];
   const rows = Object.entries(rowsOf(flags)).filter(([name]) => chosen.includes(name));
   const names = [...chooseTargets(flags.targets, allTargets), ...(flags.baseline ? ['baseline'] : [])];
-  const columns = [['calls/s', 9], ['client µs/key'], ['servers µs/key'], ['ratio']];
+  const columns = [['calls/s', 9], ['client µs/key'], ['servers µs/key'], ['ratio'], ['times baseline']];
   const table = new Table([['call', 34], ['target', 8], ...columns], 'Medians over the turns');
   const sides = [];
   const runs = [];
@@ -81,7 +82,7 @@ export async function cold(args) {
       runs.push(...own);
       medians.push({ row: name, title: row.title, callers: row.callers ?? 1, byTarget });
       for (const [target, one] of Object.entries(byTarget)) {
-        const figures = [one.perSecond, one.clientCpuMicros, one.serverCpuMicros, one.ratio];
+        const figures = [one.perSecond, one.clientCpuMicros, one.serverCpuMicros, one.ratio, one.gain];
         table.row([row.title, target, ...figures.map((figure) => figure?.toFixed(2) ?? '')]);
       }
     }
@@ -116,10 +117,10 @@ function flagsOf(args) {
 
 /** A cluster, and the process of its client. etcd3 talks to etcd's leader. */
 async function startSide(name, flags) {
-  const { keys, baseline } = flags;
+  const { keys } = flags;
   const partitions = name === 'spread' ? spreadPartitions : flags.partitions;
   const library = name === 'etcd3' ? name : 'flotilla';
-  const checkout = name === 'baseline' ? resolve(baseline) : undefined;
+  const checkout = name === 'baseline' ? baselineOf(flags) : undefined;
   const target = await (name === 'etcd3' ? startEtcd() : startFlotilla({ partitions, checkout }));
   const helper = new Helper('cold-load.js');
   const urls = async () => target.cluster?.nodes.map(({ url }) => url) ?? [await target.leaderUrl()];
@@ -157,7 +158,7 @@ async function takeTurns(row, allSides, { turns, seconds, 'warm-up': warmUpSecon
       turn > 0
         ? { ...job, seconds }
         : { ...job, seconds: warmUpSeconds, parts: job.parts.slice(0, callers > 1 ? warmUpCalls : loneWarmUpCalls) };
-    for (const side of turn % 2 === 1 ? sides : sides.toReversed()) {
+    for (const side of inTurn(sides, turn)) {
       // Compaction that one run leaves behind must not slow the next.
       await (plainReads.includes(operation) ? waitBriefly : waitAtRest)(allSides.flatMap((each) => each.pids()));
       if (name === 'restart') await restart(side.cluster);
@@ -195,14 +196,16 @@ function shuffled(count) {
   return numbers;
 }
 
-/** A `ratio` is the median throughput divided by etcd3's. */
+/** A `ratio` is the median throughput divided by etcd3's. The `gain` over the baseline is paired turn by turn. */
 function mediansOf(runs) {
   const byTarget = {};
-  for (const target of new Set(runs.map((run) => run.target))) {
-    const own = runs.filter((run) => run.target === target);
+  const runsByTarget = Object.groupBy(runs, (run) => run.target);
+  for (const [target, own] of Object.entries(runsByTarget)) {
     const medianOf = (figure) => [figure, median(own.map((run) => run[figure]))];
     byTarget[target] = Object.fromEntries(['perSecond', 'clientCpuMicros', 'serverCpuMicros'].map(medianOf));
   }
+  const { flotilla, baseline } = runsByTarget;
+  if (flotilla !== undefined && baseline !== undefined) byTarget.flotilla.gain = pairedRatio(flotilla, baseline);
   const { etcd3, ...others } = byTarget;
   if (etcd3 !== undefined) for (const own of Object.values(others)) own.ratio = own.perSecond / etcd3.perSecond;
   return byTarget;

@@ -2,7 +2,8 @@
  * Compares everyday calls with few callers through the client library and the npm package etcd3.
  *
  *   npm run bench -- everyday [--rows NAME,NAME] [--targets flotilla,etcd3] [--leaders auto,together,spread]
- *       [--seconds 1] [--seconds-large 3] [--turns 3] [--warm-up 30] [--keys 20000] [--partitions 12] [--out FILE]
+ *       [--seconds 1] [--seconds-large 3] [--turns 3] [--warm-up 30] [--keys 20000] [--partitions 12]
+ *       [--baseline DIR] [--out FILE]
  *
  * The rows are get, set, mixed, watch, atomic, list-10, list-100, transaction, transaction-32, lock, mirror,
  * keep-alive, set-large and set-at-start. Six more run only if --rows names them: mirror-10 and mirror-all, which open
@@ -14,6 +15,9 @@
  * etcd's leader. For each row, each warms up until its rate is steady, for at most --warm-up seconds. Then they take
  * turns of --seconds in alternating order, or of --seconds-large for set-large. Exits with 1 if a call fails or a goal
  * is missed.
+ *
+ * --baseline takes a checkout that is built. Each layout then also runs with that build, as old-LAYOUT, and is compared
+ * with it turn by turn. An even number of --turns lets each build go first equally often.
  */
 import { Bars, writeReport } from './lib/report.js';
 import { compareRows } from './lib/turns.js';

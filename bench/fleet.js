@@ -2,7 +2,8 @@
  * Compares what a fleet of services does through the client library and the npm package etcd3.
  *
  *   npm run bench -- fleet [--rows NAME,NAME] [--targets flotilla,etcd3] [--leaders auto,spread]
- *       [--seconds 1] [--seconds-large 3] [--turns 3] [--warm-up 30] [--keys 20000] [--partitions 12] [--out FILE]
+ *       [--seconds 1] [--seconds-large 3] [--turns 3] [--warm-up 30] [--keys 20000] [--partitions 12]
+ *       [--baseline DIR] [--out FILE]
  *
  * The rows are:
  *

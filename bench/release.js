@@ -32,8 +32,8 @@
  * a full clone. The default is the newest release. --baseline takes a checkout that is built already. Exits with 1 if
  * a call fails or a goal is missed.
  */
-import { resolve } from 'node:path';
 import { buildOnce, cachedBuild, newestRelease } from '../test/release/support/builds.js';
+import { baselineOf } from './lib/checkout.js';
 import { costLoads } from './lib/cost-loads.js';
 import { busyLoads, loads } from './lib/heavy-loads.js';
 import { Helper } from './lib/helper.js';
@@ -148,7 +148,7 @@ export async function compareWithRelease(args) {
 }
 
 async function releasedCheckout({ baseline, release: commit }) {
-  if (baseline !== '') return resolve(baseline);
+  if (baseline !== '') return baselineOf({ baseline });
   // A branch could move after its build was cached.
   if (!/^[\da-f]{7,40}$/.test(commit)) throw new Error(`--release takes the hash of a commit, not "${commit}"`);
   await buildOnce(commit);

@@ -2,7 +2,8 @@
  * Compares YCSB's core workloads A to F through the client library and the npm package etcd3.
  *
  *   npm run bench -- ycsb [--rows a,b,c,d,e,f] [--targets flotilla,etcd3] [--leaders auto,spread]
- *       [--seconds 1] [--seconds-large 3] [--turns 3] [--warm-up 30] [--keys 100000] [--partitions 12] [--out FILE]
+ *       [--seconds 1] [--seconds-large 3] [--turns 3] [--warm-up 30] [--keys 100000] [--partitions 12]
+ *       [--baseline DIR] [--out FILE]
  *
  * Each store holds --keys records of 1,000 bytes, and 32 callers share one client. The rows are:
  *

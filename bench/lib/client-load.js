@@ -3,7 +3,7 @@
  * heap are its own. Each message is a job, `{ connection, job, ...arguments }`, and gets one reply.
  */
 import { randomBytes, randomUUID } from 'node:crypto';
-import { importBuilt } from './checkout.js';
+import { importEntry } from './checkout.js';
 import { closedLoop } from './closed-loop.js';
 import { inParallel } from './requests.js';
 
@@ -13,7 +13,7 @@ const valueCount = 1024;
 /** Both libraries with default options. Both read linearizably by default, and `get` resolves to the value's bytes. */
 const libraries = {
   async flotilla({ urls, options, checkout }) {
-    const { connect } = await importBuilt('client/connect.js', checkout);
+    const { connect } = await importEntry('.', checkout);
     const store = connect(urls, options);
     return {
       set: (key, value) => store.set(key, value),

@@ -1,5 +1,5 @@
 /** One side of a comparison of client libraries. */
-import { importBuilt } from './checkout.js';
+import { importBuilt, importEntry } from './checkout.js';
 import { Helper } from './helper.js';
 import { cpuSeconds } from './processes.js';
 import { startEtcd } from './targets.js';
@@ -9,6 +9,7 @@ const startSeconds = 3;
 /** A cluster and the process of the client that calls it. */
 export class Contender {
   #name;
+  #layout;
   #library;
   #keys;
   #partitions;
@@ -18,15 +19,17 @@ export class Contender {
   #running;
 
   /**
-   * `name` is `etcd3` or a layout of Flotilla's leaders. `roundTripMs` separates any two of its processes. The client's
-   * process runs `program`. With `checkout`, the nodes and the client run the build in that directory.
+   * `layout` is `etcd3` or a layout of Flotilla's leaders, and is also the default of `name`. `roundTripMs` separates
+   * any two of its processes. The client's process runs `program`. With `checkout`, the nodes and the client run the
+   * build in that directory.
    */
-  constructor(name, { keys, partitions, roundTripMs, program = 'library-load.js', checkout }) {
+  constructor(layout, { name = layout, keys, partitions, roundTripMs, program = 'library-load.js', checkout }) {
     this.#checkout = checkout;
     this.#name = name;
+    this.#layout = layout;
     this.#program = program;
     this.#roundTripMs = roundTripMs;
-    this.#library = name === 'etcd3' ? name : 'flotilla';
+    this.#library = layout === 'etcd3' ? layout : 'flotilla';
     this.#keys = keys;
     this.#partitions = partitions;
   }
@@ -103,13 +106,13 @@ export class Contender {
   async #start(partitions) {
     await this.stop();
     const isEtcd = this.#library === 'etcd3';
-    const isAuto = this.#name === 'auto';
+    const isAuto = this.#layout === 'auto';
     const layout = {
       partitions: isAuto && partitions === 12 ? 'auto' : partitions,
-      settings: { placement: { leaders: isAuto ? 'together' : this.#name } },
+      settings: { placement: { leaders: isAuto ? 'together' : this.#layout } },
       timeoutMs: 60_000,
     };
-    const { startCluster } = await importBuilt('testing/cluster.js', this.#checkout);
+    const { startCluster } = await importEntry('./testing', this.#checkout);
     const network =
       this.#roundTripMs === undefined ? undefined : await equidistant(layout, this.#roundTripMs, this.#checkout);
     const cluster = await (isEtcd ? startEtcd(network) : (network?.startCluster() ?? startCluster(layout)));

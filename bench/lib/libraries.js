@@ -1,6 +1,6 @@
 /** The calls that `ycsb`, `everyday`, `fleet`, `cold`, `distance` and `neighbours` compare, in both client libraries. */
 import assert from 'node:assert/strict';
-import { importBuilt } from './checkout.js';
+import { importEntry } from './checkout.js';
 
 const lockTtlSeconds = 10;
 const leaseTtlSeconds = 60;
@@ -15,7 +15,7 @@ const largeResponses = { ...wideWindow, 'grpc.max_receive_message_length': -1 };
  */
 export const libraries = {
   async flotilla(urls, { checkout, timeoutMs, discovery = true } = {}) {
-    const { connect } = await importBuilt('client/connect.js', checkout);
+    const { connect } = await importEntry('.', checkout);
     const store = connect(urls, { discovery, ...(timeoutMs !== undefined && { timeoutMs }) });
     const putAll = async (puts) => {
       const results = await store.batch(puts.map((put) => ({ op: 'put', ...put })));
@@ -76,8 +76,8 @@ export const libraries = {
       backUp: () => sumOf(store.backup(), (chunk) => chunk.length),
       dropHistory: () => undefined,
       collection: async (name, options) =>
-        (await importBuilt('libraries/collections/collection.js', checkout)).collection(store, name, options),
-      queue: async (name) => (await import('../../dist/libraries/queue/queue.js')).queue(store, name),
+        (await importEntry('./collections', checkout)).collection(store, name, options),
+      queue: async (name) => (await importEntry('./queue', checkout)).queue(store, name),
       /** `target` is `{ key }` or `{ prefix }`. */
       async watch(target, onValue) {
         const controller = new AbortController();

@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import http from 'node:http';
 import { join } from 'node:path';
 import { freePorts } from '../../dist/testing/ports.js';
-import { importBuilt } from './checkout.js';
+import { importEntry } from './checkout.js';
 import { partitionOf, partitionsWithLeaders } from './partitions.js';
 import { makeDirectory, removeDirectory, spawnTied } from './processes.js';
 import { sleep } from './report.js';
@@ -32,7 +32,7 @@ export async function startFlotilla({
   checkout,
   environment,
 } = {}) {
-  const { startCluster } = await importBuilt('testing/cluster.js', checkout);
+  const { startCluster } = await importEntry('./testing', checkout);
   const where = dataRoot === undefined ? {} : { dataRoot };
   const cluster = await startCluster({
     nodes,

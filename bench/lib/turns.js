@@ -1,7 +1,8 @@
 /** The method of `ycsb`, `everyday` and `fleet`: for each row, Flotilla's layouts and etcd3 warm up and take turns. */
+import { baselineOf } from './checkout.js';
 import { Contender } from './contender.js';
 import { allLayouts, chooseSides } from './library-runs.js';
-import { inTurn } from './pairs.js';
+import { inTurn, pairedRatio } from './pairs.js';
 import { waitAtRest, waitBriefly } from './processes.js';
 import { median, parseFlags, Table } from './report.js';
 import { etcdVersion } from './targets.js';
@@ -25,6 +26,8 @@ const figures = {
  * clusters are not reused. One that `isLarge` writes so much that a short turn would end before its compactions begin.
  * `warmUpCalls` replaces the least number of calls of the warm-up.
  *
+ * With `--baseline`, each layout also runs with the build of that checkout.
+ *
  * `defaults` replace those of the flags, and `program` replaces that of the clients' processes.
  */
 export async function compareRows(args, rows, { defaults, program } = {}) {
@@ -40,12 +43,13 @@ export async function compareRows(args, rows, { defaults, program } = {}) {
     'warm-up': warmUpSecondsMax,
     keys: 20_000,
     partitions: 12,
+    baseline: '',
     ...defaults,
   });
   const names = chooseRows(rows, flags);
   const sides = chooseSides(flags);
-  const contenders = sides.map((name) => new Contender(name, { ...flags, program }));
-  const table = new Table([['row', 15], ['target', 8], ['turn'], ...columns()], 'Runs');
+  const contenders = contendersOf(sides, { ...flags, program });
+  const table = new Table([['row', 15], ['target', 12], ['turn'], ...columns()], 'Runs');
   const runs = [];
   const warmUps = [];
   try {
@@ -67,6 +71,18 @@ export async function compareRows(args, rows, { defaults, program } = {}) {
   printMedians(medians);
   printUnsteady(warmUps);
   return { flags, etcd: sides.includes('etcd3') ? etcdVersion() : undefined, warmUps, runs, medians };
+}
+
+const baselineName = (layout) => `old-${layout}`;
+
+/** The baseline's layouts mirror this build's, so that reversing the order exchanges the places of the two builds. */
+function contendersOf(sides, options) {
+  const checkout = baselineOf(options);
+  const layouts = checkout === undefined ? [] : sides.filter((side) => side !== 'etcd3').toReversed();
+  return [
+    ...sides.map((side) => new Contender(side, options)),
+    ...layouts.map((layout) => new Contender(layout, { ...options, checkout, name: baselineName(layout) })),
+  ];
 }
 
 function chooseRows(rows, { rows: list, seconds, turns, keys, partitions, 'seconds-large': secondsLarge }) {
@@ -118,14 +134,19 @@ function cells(run) {
   return Object.entries(figures).map(([figure, [, decimals]]) => run[figure].toFixed(decimals));
 }
 
-/** A row's medians by target. A layout's `ratio` is its median throughput divided by etcd3's. */
+/**
+ * A row's medians by target. A layout's `ratio` is its median throughput divided by etcd3's. Its `gain` over the
+ * baseline is the median of the turns' ratios.
+ */
 function mediansOf(row, runs) {
   const byTarget = {};
   const ofRow = runs.filter((run) => run.row === row);
-  for (const target of new Set(ofRow.map((run) => run.target))) {
-    const own = ofRow.filter((run) => run.target === target);
+  const runsByTarget = Map.groupBy(ofRow, (run) => run.target);
+  for (const [target, own] of runsByTarget) {
     const medians = Object.keys(figures).map((figure) => [figure, median(own.map((run) => run[figure]))]);
     byTarget[target] = Object.fromEntries(medians);
+    const baseline = runsByTarget.get(baselineName(target));
+    if (baseline !== undefined) byTarget[target].gain = pairedRatio(own, baseline);
   }
   const { etcd3, ...layouts } = byTarget;
   if (etcd3 !== undefined) for (const own of Object.values(layouts)) own.ratio = own.perSecond / etcd3.perSecond;
@@ -134,12 +155,12 @@ function mediansOf(row, runs) {
 
 function printMedians(medians) {
   const table = new Table(
-    [['call', 44], ['callers'], ['target', 8], ...columns(), ['ratio']],
+    [['call', 44], ['callers'], ['target', 12], ...columns(), ['ratio'], ['times baseline']],
     'Medians over the turns',
   );
   for (const { title, callers, byTarget } of medians) {
     for (const [target, own] of Object.entries(byTarget)) {
-      table.row([title, callers, target, ...cells(own), own.ratio?.toFixed(2) ?? '']);
+      table.row([title, callers, target, ...cells(own), ...[own.ratio, own.gain].map((one) => one?.toFixed(2) ?? '')]);
     }
   }
 }
