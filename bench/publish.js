@@ -1,10 +1,11 @@
 /**
- * Runs every benchmark on which the README draws, and saves their results as one run.
+ * Runs the comparisons with other stores and with the last release, and saves their results as one run.
  *
  *   npm run bench -- publish [--resume] [--attempts 3] [--directory DIR [--quick]]
  *
- * It runs ycsb, everyday, fleet, cold, client, distance, neighbours and release with their default methods, each in a
- * process of its own. That needs etcd, a full clone, and an idle machine for about 45 minutes.
+ * It runs ycsb, everyday, fleet, cold, client, distance, neighbours, release and interfaces with their default methods,
+ * each in a process of its own. That needs etcd, etcdctl, Valkey or Redis, a full clone, and an idle machine for about
+ * an hour.
  *
  * A benchmark runs again, up to --attempts times in all, if it ends without results, fails its host check, or finds
  * the host changed since the first benchmark. A missed goal is published like any other figure. The attempts are kept
@@ -23,10 +24,10 @@ import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { faultsAt } from './lib/host-faults.js';
 import { measureHost } from './lib/host.js';
-import { publishedTogether, resultsDirectory } from './lib/published.js';
+import { published, resultsDirectory } from './lib/published.js';
 import { machine, parseFlags, sleep } from './lib/report.js';
 import { Series } from './lib/series.js';
-import { etcdAvailable, etcdMissing, etcdVersion } from './lib/targets.js';
+import { etcdAvailable, etcdMissing, etcdVersion, redisMissing, redisProgram } from './lib/targets.js';
 
 const calmChecksMax = 6;
 const calmPauseMs = 5000;
@@ -39,12 +40,13 @@ export async function publish(args) {
   if (flags.out !== undefined) throw new Error('publish saves several files: use --directory instead of --out');
   if (flags.quick && directory === resultsDirectory) throw new Error('--quick needs a --directory of its own');
   if (!etcdAvailable()) throw new Error(etcdMissing);
+  if (redisProgram() === undefined) throw new Error(redisMissing);
   const method = flags.quick ? 'quick' : 'default';
   const conditions = { machine: machine(), build: buildDigest(), 'version of etcd': etcdVersion(), method };
   const series = new Series(directory, conditions, flags);
-  const missing = await series.complete(Object.keys(publishedTogether), flags.attempts, async (name, file) => {
+  const missing = await series.complete(Object.keys(published), flags.attempts, async (name, file) => {
     await waitForCalmHost(series.first);
-    await runBenchmark(name, [...(flags.quick ? publishedTogether[name].split(' ') : []), '--out', file]);
+    await runBenchmark(name, [...(flags.quick ? published[name].split(' ') : []), '--out', file]);
   });
   if (missing.length > 0) {
     console.log(`\nNothing was published. Add --resume to repeat only ${missing.join(', ')}.`);

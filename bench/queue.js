@@ -1,15 +1,13 @@
 /**
- * Measures the work queue on three nodes and on an embedded store, beside BullMQ on one Valkey or Redis server.
+ * Measures the work queue with long backlogs and with competing workers, beside BullMQ on Valkey or Redis.
  *
- *   npm run bench -- queue [--targets flotilla,embedded,bullmq] [--parts worker,lookups,workers] [--turns 3]
- *       [--baseline CHECKOUT] [--waiting 1000000] [--blocked 100000]
+ *   npm run bench -- queue [--targets flotilla,embedded,bullmq] [--parts lookups,workers] [--turns 3]
+ *       [--waiting 1000000] [--blocked 100000]
  *       [--jobs 1000000] [--concurrency 32] [--leaders together] [--seconds 5] [--warm-up 10] [--out FILE]
  *
  * The cluster syncs three copies of each write. The embedded store syncs one, and so does the other server, which must
- * be on the PATH, with "appendfsync always". Jobs have 200 bytes, and completed ones are deleted.
- *
- * worker: One worker runs a backlog of empty jobs, with 32 slots and with one. The CPU time is that of all processes,
- * and includes adding the job. --baseline compares the embedded store with the queue of another built checkout.
+ * be on the PATH, with "appendfsync always". Jobs have 200 bytes, and completed ones are deleted. The rates of a
+ * single worker are rows of `interfaces`.
  *
  * lookups: On an embedded store, the rate beside one key with --blocked jobs, the start of 400 workers on as many
  * queues, and the time of get and cancel while --waiting jobs are waiting.
@@ -21,16 +19,14 @@
  *
  * Exits with 1 if a call fails or a goal is missed.
  */
-import { spawnSync } from 'node:child_process';
-import { once } from 'node:events';
 import { loadavg } from 'node:os';
-import { resolve } from 'node:path';
 import { connect } from '../dist/client/connect.js';
 import { startCluster } from '../dist/testing/cluster.js';
-import { freePorts } from '../dist/testing/ports.js';
 import { Helper } from './lib/helper.js';
-import { cpuSeconds, makeDirectory, spawnTied } from './lib/processes.js';
-import { Bars, median, parseFlags, sleep, Table, writeReport } from './lib/report.js';
+import { inTurn, pairedRatio } from './lib/pairs.js';
+import { cpuSeconds, makeDirectory } from './lib/processes.js';
+import { Bars, median, namesIn, parseFlags, sleep, Table, writeReport } from './lib/report.js';
+import { startRedis } from './lib/targets.js';
 
 const processes = 4;
 const workersPerProcess = 2;
@@ -41,26 +37,22 @@ const holdMs = 2000;
 const idleSeconds = 10;
 /** A lease of 10 s is renewed after a third of that, so at most four times in `idleSeconds`. */
 const renewalsPerWorkerMax = 4;
-/** The jobs of one turn of a single worker, and the embedded store's goal. */
-const backlogs = [
-  { concurrency: 32, jobs: 3000, shareOfBullmq: 0.4 },
-  { concurrency: 1, jobs: 600, shareOfBullmq: 0.33 },
-];
+/** One turn of a single worker. */
+const backlog = { concurrency: 32, jobs: 3000 };
 
 const sum = (numbers) => numbers.reduce((total, each) => total + each, 0);
 
-const parts = { worker: measureWorker, lookups: measureLookups, workers: measureWorkers };
+const parts = { lookups: measureLookups, workers: measureWorkers };
 const servers = {
   flotilla: (flags) => startFlotilla(flags.leaders),
-  embedded: () => embeddedServer(),
-  baseline: (flags) => embeddedServer(resolve(flags.baseline)),
-  bullmq: startValkey,
+  embedded: embeddedServer,
+  bullmq: startBullmq,
 };
 
 export async function queue(args) {
   const flags = parseFlags(args, {
-    ...{ targets: 'flotilla,embedded,bullmq', parts: 'worker,lookups,workers', turns: 3 },
-    ...{ baseline: '', waiting: 1_000_000, blocked: 100_000 },
+    ...{ targets: 'flotilla,embedded,bullmq', parts: 'lookups,workers', turns: 3 },
+    ...{ waiting: 1_000_000, blocked: 100_000 },
     ...{ jobs: 1_000_000, concurrency: 32, leaders: 'together', seconds: 5, 'warm-up': 10 },
   });
   const targets = namesIn(flags, 'targets', ['flotilla', 'embedded', 'bullmq']);
@@ -82,39 +74,15 @@ export async function queue(args) {
   if (!bars.kept) process.exitCode = 1;
 }
 
-function namesIn(flags, flag, known) {
-  const names = flags[flag].split(',');
-  if (names.some((name) => !known.includes(name))) throw new Error(`--${flag} accepts any of ${known.join(',')}`);
-  return known.filter((name) => names.includes(name));
-}
-
-async function measureWorker({ flags, targets, bars, start }) {
-  const contenders = {};
-  for (const name of flags.baseline === '' ? targets : [...targets, 'baseline'])
-    contenders[name] = await start(name, 1);
-  const worker = {};
-  for (const backlog of backlogs) {
-    worker[backlog.concurrency] = await drainInTurns(contenders, backlog, flags.turns);
-  }
-  console.log('');
-  for (const { concurrency, shareOfBullmq } of backlogs) {
-    const { embedded, bullmq, baseline } = worker[concurrency];
-    const subject = `embedded rate at concurrency ${concurrency}, times`;
-    if (embedded && bullmq) bars.least(`${subject} BullMQ's`, ratioOf(embedded, bullmq), shareOfBullmq);
-    if (embedded && baseline) bars.least(`${subject} the baseline's`, ratioOf(embedded, baseline), 0.95);
-  }
-  return { worker };
-}
-
 async function measureLookups({ flags, targets, bars, start }) {
   if (!targets.includes('embedded')) return {};
   const contenders = { alone: await start('embedded', 1), 'with key': await start('embedded', 1) };
   await contenders['with key'].fill(flags.blocked, 'one key');
-  const beside = await drainInTurns(contenders, backlogs[0], flags.turns);
+  const beside = await drainInTurns(contenders, flags.turns);
   const { seconds: startSeconds } = await contenders['with key'].ask({ command: 'startMany', workers: manyWorkers });
   const times = await contenders.alone.ask({ command: 'lookUp', jobs: flags.waiting });
   console.log('');
-  bars.least(`rate beside a key with ${flags.blocked} jobs`, ratioOf(beside['with key'], beside.alone), 0.9);
+  bars.least(`rate beside a key with ${flags.blocked} jobs`, pairedRatio(beside['with key'], beside.alone), 0.9);
   bars.check(`first job of ${manyWorkers} workers that start together`, startSeconds, 2, ' s');
   const lookupMs = { get: median(times.get), cancel: median(times.cancel) };
   for (const [call, ms] of Object.entries(lookupMs))
@@ -123,11 +91,11 @@ async function measureLookups({ flags, targets, bars, start }) {
 }
 
 /** Returns the runs of each contender. The first turn warms them up, and does not count. */
-async function drainInTurns(contenders, backlog, turns) {
+async function drainInTurns(contenders, turns) {
   const entries = Object.entries(contenders);
   const runs = Object.fromEntries(entries.map(([name]) => [name, []]));
   for (let turn = 0; turn <= turns; turn += 1) {
-    for (const [name, each] of turn % 2 === 1 ? entries : entries.toReversed()) {
+    for (const [name, each] of inTurn(entries, turn)) {
       const run = await each.fillAndDrain(backlog);
       if (turn > 0) runs[name].push(run);
     }
@@ -142,11 +110,6 @@ async function drainInTurns(contenders, backlog, turns) {
   return runs;
 }
 
-/** The median over the turns of one rate divided by the other. */
-function ratioOf(runs, others) {
-  return median(runs.map(({ perSecond }, at) => perSecond / others[at].perSecond));
-}
-
 async function measureWorkers({ flags, targets, bars, start }) {
   if (!targets.includes('flotilla')) return {};
   const report = { delays: {}, rates: [] };
@@ -156,7 +119,7 @@ async function measureWorkers({ flags, targets, bars, start }) {
     return rates;
   };
   const contenders = {};
-  for (const name of targets.filter((target) => target !== 'embedded')) contenders[name] = await start(name);
+  for (const name of ['flotilla', 'bullmq']) if (targets.includes(name)) contenders[name] = await start(name);
   const { flotilla } = contenders;
   for (const each of Object.values(contenders)) await each.fill(shortLength);
   const { runs } = await compare('1,000 jobs waiting', contenders);
@@ -193,14 +156,14 @@ async function takeTurns(title, contenders, { seconds, turns, concurrency, 'warm
   for (const [, each] of entries) await each.run(concurrency, warmUpSeconds);
   const runs = [];
   for (let turn = 1; turn <= turns; turn += 1) {
-    for (const [target, each] of turn % 2 === 1 ? entries : entries.toReversed()) {
+    for (const [target, each] of inTurn(entries, turn)) {
       const run = await each.run(concurrency, seconds);
       runs.push({ target, turn, ...run });
       table.row([target, turn, ...[run.perSecond, run.serverCpuMicros, run.workerCpuMicros].map(Math.round)]);
     }
   }
   const [first, second] = entries.map(([name]) => runs.filter(({ target }) => target === name));
-  const ratio = second && ratioOf(first, second);
+  const ratio = second && pairedRatio(first, second);
   if (second) console.log(`${entries.map(([name]) => name).join(' / ')}: ${ratio.toFixed(2)}`);
   return { runs, ratio };
 }
@@ -306,28 +269,11 @@ async function startFlotilla(leaders) {
 }
 
 /** The store runs in the process of its worker. */
-function embeddedServer(...build) {
-  return { words: ['embedded', makeDirectory('flotilla-bench-'), ...build], pids: [], close: () => undefined };
+function embeddedServer() {
+  return { words: ['embedded', makeDirectory('flotilla-bench-')], pids: [], close: () => undefined };
 }
 
-async function startValkey() {
-  const program = ['valkey-server', 'redis-server'].find((name) => spawnSync(name, ['--version']).status === 0);
-  if (program === undefined) {
-    throw new Error('Install Valkey or Redis (Debian: apt-get install redis-server), or use --targets flotilla');
-  }
-  const [port] = await freePorts(1);
-  const dir = makeDirectory('flotilla-bench-');
-  const settings = { bind: '127.0.0.1', port, dir, save: '', appendonly: 'yes', appendfsync: 'always' };
-  const words = Object.entries(settings).flatMap(([name, value]) => [`--${name}`, String(value)]);
-  const child = spawnTied(program, words, { stdio: ['ignore', 'pipe', 'inherit'] });
-  const exited = once(child, 'exit');
-  await new Promise((ready, reject) => {
-    child.stdout.on('data', (text) => /ready to accept/i.test(text) && ready());
-    void exited.then(() => reject(new Error(`${program} has exited`)));
-  });
-  return {
-    words: ['bullmq', `redis://127.0.0.1:${port}`],
-    pids: [child.pid],
-    close: () => child.kill('SIGKILL') && exited,
-  };
+async function startBullmq() {
+  const { url, pids, close } = await startRedis();
+  return { words: ['bullmq', url], pids: pids(), close };
 }

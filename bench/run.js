@@ -37,7 +37,6 @@ const benches = {
   sustained: async () => (await import('./sustained.js')).sustained(args),
   capacity: async () => (await import('./capacity.js')).capacity(args),
   failover: async () => (await import('./failover.js')).failover(args),
-  backup: async () => (await import('./backup.js')).backup(args),
   archive: async () => (await import('./archive.js')).archive(args),
   split: async () => (await import('./split.js')).split(args),
   join: async () => (await import('./join.js')).join(args),
@@ -46,7 +45,7 @@ const benches = {
   overload: async () => (await import('./overload.js')).overload(args),
   elastic: async () => (await import('./elastic.js')).elastic(args),
   queue: async () => (await import('./queue.js')).queue(args),
-  embedded: async () => (await import('./embedded.js')).embedded(args),
+  interfaces: async () => (await import('./interfaces.js')).interfaces(args),
   publish: async () => (await import('./publish.js')).publish(args),
 };
 

@@ -22,3 +22,11 @@ export const publishedTogether = {
   neighbours: '--loads count --keys 10000 --seconds 1',
   release: '--loads sets --keys 1000 --turns 1 --seconds 0.2 --warm-up 0.2',
 };
+
+/**
+ * All that `publish` runs. The README does not draw on `interfaces`, so its result may also come from a run of its own.
+ */
+export const published = {
+  ...publishedTogether,
+  interfaces: '--keys 200 --keys-large 1000 --turns 1 --turns-tools 1 --seconds 0.1 --warm-up 0.1',
+};

@@ -1,63 +1,17 @@
 /** A process of the queue benchmark: it adds jobs and runs workers, with Flotilla or BullMQ. */
 import { randomInt } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { connect } from '../../dist/client/connect.js';
-import { queue } from '../../dist/libraries/queue/queue.js';
-import { importBuilt } from './checkout.js';
+import { importEntry } from './checkout.js';
+import { drain, fail, fill, nowMs, queues, text } from './queues.js';
 
-const jobsPerFill = 1000;
-const timeoutMs = 60_000;
+const { queue } = await importEntry('./queue');
 const jobsPerTx = 500;
 const lookups = 100;
-const text = 'x'.repeat(200);
 
-/** Each gives `add(data)` and `work(handler, options)`, which returns a function that stops the worker. */
-const libraries = {
-  flotilla: (urls) => libraryOf(connect(urls, { timeoutMs }), queue),
-  /** With `build`, the queue of that checkout runs on today's store. */
-  async embedded([directory, build]) {
-    const { open } = await import('../../dist/embedded/open.js');
-    const other = build && (await importBuilt('libraries/queue/queue.js', build));
-    return libraryOf(await open(directory, { timeoutMs }), other?.queue ?? queue);
-  },
-  async bullmq([url]) {
-    const { Queue, Worker } = await import('bullmq');
-    const connection = { host: '127.0.0.1', port: Number(new URL(url).port) };
-    const jobs = new Queue('bench', { connection, defaultJobOptions: { removeOnComplete: true } });
-    return {
-      add: (data) => jobs.add('job', data),
-      work(handler, { concurrency }) {
-        const worker = new Worker('bench', async ({ data }) => void (await handler(data)), { connection, concurrency });
-        worker.on('error', fail).on('failed', (_, error) => fail(error));
-        return () => worker.close();
-      },
-    };
-  },
-};
-
-function libraryOf(store, declare) {
-  const jobs = declare(store, 'bench');
-  return {
-    store,
-    jobs,
-    add: (data, options) => jobs.add(data, options),
-    work(handler, { concurrency, ttl }) {
-      const worker = jobs.work(({ data }) => handler(data), { concurrency, ttl, onError: fail });
-      return () => worker.stop();
-    },
-  };
-}
-
-function fail(error) {
-  console.error(error);
-  process.exit(1);
-}
-
-/** The same in all processes of a machine. */
-const nowMs = () => Number(process.hrtime.bigint()) / 1e6;
-
-const [name, ...urls] = process.argv.slice(2);
-const library = await libraries[name](urls);
+// The places are the addresses of the servers, or the directory of an embedded store.
+const [name, ...places] = process.argv.slice(2);
+const declare = await queues[name]({ urls: places, directory: places[0] });
+const library = declare('bench');
 let stops = [];
 let counts = [];
 let delaysMs = [];
@@ -66,29 +20,16 @@ const commands = {
   /** The jobs with a `key` wait for a delayed one, so they stay. */
   async fill({ jobs, key }) {
     if (key !== undefined) await library.add({ text }, { key, delay: '1d' });
-    for (let left = jobs; left > 0; left -= jobsPerFill) {
-      await Promise.all(
-        Array.from({ length: Math.min(left, jobsPerFill) }, () => library.add({ text }, key && { key })),
-      );
-    }
+    await fill(library, jobs, key && { key });
   },
-  /** Runs the `jobs` that are waiting with one worker, and times them from the first start to the last. */
-  async drain({ jobs, concurrency }) {
-    const startsAtMs = [];
-    const stop = await new Promise((resolve) => {
-      const handler = () => startsAtMs.push(nowMs()) === jobs && resolve(stopWorker);
-      const stopWorker = library.work(handler, { concurrency, ttl: '60s' });
-    });
-    await stop();
-    return { perSecond: (1000 * (jobs - 1)) / (startsAtMs.at(-1) - startsAtMs[0]) };
-  },
+  drain: (backlog) => drain(library, backlog),
   /** Starts a worker on each of many queues, and times them until each has run a job. */
   async startMany({ workers }) {
-    const queues = Array.from({ length: workers }, (_, n) => queue(library.store, `tenant-${n}`));
-    await Promise.all(queues.map((jobs) => jobs.add({ text })));
+    const tenants = Array.from({ length: workers }, (_, n) => queue(library.store, `tenant-${n}`));
+    await Promise.all(tenants.map((jobs) => jobs.add({ text })));
     const startedAtMs = nowMs();
     const started = [];
-    await Promise.all(queues.map((jobs) => new Promise((run) => started.push(jobs.work(run, { ttl: '60s' })))));
+    await Promise.all(tenants.map((jobs) => new Promise((run) => started.push(jobs.work(run, { ttl: '60s' })))));
     const seconds = (nowMs() - startedAtMs) / 1000;
     await Promise.all(started.map((worker) => worker.stop()));
     return { seconds };

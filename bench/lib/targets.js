@@ -1,5 +1,9 @@
-/** The systems under test: a Flotilla cluster and a three-node etcd, each new and in a temporary directory. */
+/**
+ * The systems under test: a Flotilla cluster, a three-node etcd and a Redis server, each new and in a temporary
+ * directory.
+ */
 import { spawnSync } from 'node:child_process';
+import { once } from 'node:events';
 import http from 'node:http';
 import { join } from 'node:path';
 import { freePorts } from '../../dist/testing/ports.js';
@@ -112,9 +116,8 @@ export function etcdVersion() {
   return /Version: (\S+)/.exec(spawnSync('etcd', ['--version'], { encoding: 'utf8' }).stdout)[1];
 }
 
-/** With `network`, a `Zones`, peers and clients reach each member through its relay. */
-export async function startEtcd(network) {
-  const directory = makeDirectory('flotilla-etcd-');
+/** The addresses of three members, each with the `flags` that `etcd` and `etcdctl snapshot restore` have in common. */
+async function etcdMembers(directory, network) {
   const ports = await freePorts(6);
   const members = [];
   for (const name of ['n1', 'n2', 'n3']) {
@@ -125,27 +128,37 @@ export async function startEtcd(network) {
     members.push({ name, client: await listener(ports.pop()), peer: await listener(ports.pop()) });
   }
   const initial = members.map(({ name, peer }) => `${name}=${peer.advertised}`).join(',');
-  const children = members.map(({ name, client, peer }) =>
-    spawnTied(
-      'etcd',
-      [
-        ...['--name', name, '--data-dir', join(directory, name), '--log-level', 'error', '--logger', 'zap'],
-        // The default of 128 is too low for the batches of `cold`.
-        ...['--max-txn-ops', '1000'],
-        ...['--listen-client-urls', client.direct, '--advertise-client-urls', client.advertised],
-        ...['--listen-peer-urls', peer.direct, '--initial-advertise-peer-urls', peer.advertised],
-        ...[
-          '--initial-cluster',
-          initial,
-          '--initial-cluster-state',
-          'new',
-          '--quota-backend-bytes',
-          String(8 * 2 ** 30),
-        ],
-      ],
-      { stdio: 'ignore' },
-    ),
-  );
+  return members.map(({ name, client, peer }) => {
+    const flags = [
+      ...['--name', name, '--data-dir', join(directory, name)],
+      ...['--initial-cluster', initial, '--initial-advertise-peer-urls', peer.advertised],
+    ];
+    return { client, peer, flags };
+  });
+}
+
+function spawnEtcd({ client, peer, flags }) {
+  const words = [
+    ...flags,
+    ...['--log-level', 'error', '--logger', 'zap'],
+    // The default of 128 is too low for the batches of `cold`.
+    ...['--max-txn-ops', '1000'],
+    ...['--listen-client-urls', client.direct, '--advertise-client-urls', client.advertised],
+    ...['--listen-peer-urls', peer.direct, '--initial-cluster-state', 'new'],
+    ...['--quota-backend-bytes', String(8 * 2 ** 30)],
+  ];
+  return spawnTied('etcd', words, { stdio: 'ignore' });
+}
+
+/**
+ * With `network`, a `Zones`, peers and clients reach each member through its relay. `restore` gets the flags of each
+ * member, and fills their directories before they start.
+ */
+export async function startEtcd(network, { restore } = {}) {
+  const directory = makeDirectory('flotilla-etcd-');
+  const members = await etcdMembers(directory, network);
+  await restore?.(members.map(({ flags }) => flags));
+  const children = members.map(spawnEtcd);
   const agent = new http.Agent({ keepAlive: true, maxSockets: 128 });
   const close = async () => {
     agent.destroy();
@@ -187,6 +200,53 @@ export async function startEtcd(network) {
     await close();
     throw error;
   }
+}
+
+export const redisMissing = 'neither Valkey nor Redis is on the PATH (Debian: apt-get install redis-server)';
+
+export function redisProgram() {
+  return ['valkey-server', 'redis-server'].find((name) => spawnSync(name, ['--version']).status === 0);
+}
+
+/** Such as `Redis 7.0.15`. */
+export function redisVersion() {
+  const { stdout } = spawnSync(redisProgram(), ['--version'], { encoding: 'utf8' });
+  const [, product, version] = /^(\w+) .*?v=(\S+)/.exec(stdout);
+  return `${product} ${version}`;
+}
+
+/** One server that syncs each write before it responds. */
+export async function startRedis() {
+  const program = redisProgram();
+  if (program === undefined) throw new Error(redisMissing);
+  const [port] = await freePorts(1);
+  const dir = makeDirectory('flotilla-redis-');
+  const settings = {
+    bind: '127.0.0.1',
+    port,
+    dir,
+    save: '',
+    appendonly: 'yes',
+    appendfsync: 'always',
+    // A rewrite of the log runs in a child process, which would take CPU time from the turns of every side.
+    'auto-aof-rewrite-percentage': 0,
+  };
+  const words = Object.entries(settings).flatMap(([name, value]) => [`--${name}`, String(value)]);
+  const child = spawnTied(program, words, { stdio: ['ignore', 'pipe', 'inherit'] });
+  const exited = once(child, 'exit');
+  await new Promise((ready, reject) => {
+    child.stdout.on('data', (text) => /ready to accept/i.test(text) && ready());
+    void exited.then(() => reject(new Error(`${program} has exited`)));
+  });
+  return {
+    url: `redis://127.0.0.1:${port}`,
+    pids: () => [child.pid],
+    async close() {
+      child.kill('SIGKILL');
+      await exited;
+      removeDirectory(dir);
+    },
+  };
 }
 
 async function poll(attempt, timeoutMs, failure) {

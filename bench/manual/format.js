@@ -32,8 +32,9 @@ export function source(name, result) {
   return sentences.join(' ');
 }
 
-export function software({ version, machine, etcd }) {
-  return [`Flotilla ${version}`, `Node.js ${machine.node.slice(1)}`, ...(etcd ? [`etcd ${etcd}`] : [])].join(', ');
+export function software({ version, machine, etcd, redis }) {
+  const peers = [etcd && `etcd ${etcd}`, redis].filter(Boolean);
+  return [`Flotilla ${version}`, `Node.js ${machine.node.slice(1)}`, ...peers].join(', ');
 }
 
 export function hardware({ cores, model }) {
@@ -43,7 +44,7 @@ export function hardware({ cores, model }) {
 function warmUpSentences(name, { flags, warmUps }) {
   if (warmUps === undefined) {
     // In these, the flag applies only to a part, or is only a limit.
-    const isFixed = flags['warm-up'] !== undefined && !['queue', 'archive', 'cold', 'release'].includes(name);
+    const isFixed = flags['warm-up'] !== undefined && !['archive', 'cold', 'release'].includes(name);
     return isFixed ? [`Each row warms up for ${flags['warm-up']} s.`] : [];
   }
   const calls = warmUps.map((one) => one.calls);

@@ -1,4 +1,4 @@
-/** The figures of a cluster's operations, and of the libraries. Each function takes saved results and returns Markdown. */
+/** The figures of a cluster's operations. Each function takes saved results and returns Markdown. */
 import { median } from '../lib/median.js';
 import { figure, percent, table } from './format.js';
 
@@ -65,17 +65,6 @@ export function failover({ summary: { medianMs, worstMs }, rounds }) {
   return table(['Rounds', 'Median, ms', 'Worst, ms'], [[rounds.length, medianMs, worstMs]], 0);
 }
 
-export function backup({ runs }) {
-  const titles = { backup: 'Backup', restore: 'Restore', 'batched puts': 'Loading with batched puts' };
-  const rows = runs.flatMap(({ keys, steps, pauseMs }) =>
-    Object.entries(titles).map(([name, title]) => {
-      const { seconds, nodeMiB } = steps[name];
-      return [title, keys, seconds, nodeMiB, name === 'backup' ? pauseMs : '–'];
-    }),
-  );
-  return table(['Work', 'Keys', 'Seconds', 'Extra memory of a node, MiB', 'Slowest put, ms'], rows);
-}
-
 export function archive({ flags, rates, lostPercent, ageSeconds, incrementMs, restores }) {
   const shares = rates.map((pair) => pair.with / pair.without);
   const [few, all] = [flags.keys / 10, flags.keys].map(figure);
@@ -90,55 +79,4 @@ export function archive({ flags, rates, lostPercent, ageSeconds, incrementMs, re
       `${figure(incrementMs[0])} ms in a store of ${few} keys, and ${figure(incrementMs[1])} ms in one of ${all}.`,
     table([`Restoring an archive of ${all} keys`, 'Seconds', 'Memory of the command, MiB'], rows),
   ].join('\n\n');
-}
-
-export function embedded({ runs, takeoversMs, handoversMs }) {
-  const stores = {
-    flotilla: 'Flotilla',
-    shared: 'As a guest',
-    'classic-level': 'classic-level',
-    'better-sqlite3': 'better-sqlite3',
-  };
-  const calls = {
-    get: 'Get',
-    set: 'Set',
-    sets: '100 concurrent sets',
-    list: 'List 10 keys',
-    scan: 'Scan 10,000 keys',
-    transaction: 'Transaction on two keys',
-  };
-  const openings = [
-    ['New directory, ms', 'new', 'readyMs'],
-    ['With 10,000 keys, ms', 'reopened', 'readyMs'],
-    ['Memory once reopened, MB', 'reopened', 'openMB'],
-    ['Memory after all calls, MB', 'new', 'usedMB'],
-  ];
-  const all = Object.keys(stores);
-  const hosts = all.filter((store) => store !== 'shared');
-  const medians = (some, kind, pick) => some.map((store) => median(runs[store][kind].map(pick)));
-  return [
-    table(
-      ['CPU time per call, µs', ...Object.values(stores)],
-      Object.entries(calls).map(([call, title]) => [title, ...medians(all, 'new', (run) => run[call].cpuUs)]),
-    ),
-    table(
-      ['Opening', ...hosts.map((store) => stores[store])],
-      openings.map(([title, kind, field]) => [title, ...medians(hosts, kind, (run) => run[field])]),
-    ),
-    `A guest's slowest write takes ${figure(median(handoversMs))} ms while the host closes and hands over, and ` +
-      `${figure(median(takeoversMs))} ms after the host is killed.`,
-  ].join('\n\n');
-}
-
-export function queue({ worker }) {
-  const stores = { flotilla: 'Three nodes, three synced copies', embedded: 'Embedded', bullmq: 'BullMQ' };
-  const figuresOf = (runs) => ['perSecond', 'cpuMicros'].map((field) => median(runs.map((run) => run[field])));
-  return table(
-    ['Store', '32 slots: jobs/s', 'CPU µs', 'One slot: jobs/s', 'CPU µs'],
-    Object.entries(stores).map(([name, title]) => [
-      title,
-      ...figuresOf(worker[32][name]),
-      ...figuresOf(worker[1][name]),
-    ]),
-  );
 }

@@ -9,9 +9,10 @@ import { byLayout, cold, manyCallers, plainHttp } from './comparisons.js';
 import { distance } from './distance.js';
 import { headline } from './families.js';
 import { source } from './format.js';
+import { interfaces } from './interfaces.js';
 import { mirrors } from './mirrors.js';
 import { neighbours, neighboursHeadline } from './neighbours.js';
-import { archive, backup, capacity, cliffs, embedded, failover, queue, split } from './operations.js';
+import { archive, capacity, cliffs, failover, split } from './operations.js';
 import { release } from './release.js';
 import { routing } from './routing.js';
 import { zones } from './zones.js';
@@ -24,9 +25,10 @@ export const pageFiles = ['README.md', 'docs/reference/benchmarks.md'].map(
 /** By the name of the benchmark. */
 const sections = {
   ...{ ycsb: byLayout, everyday: byLayout, fleet: byLayout, client: manyCallers, compare: plainHttp },
-  ...{ split, capacity, cliffs, failover, backup, archive, embedded, queue, zones },
+  ...{ split, capacity, cliffs, failover, archive, zones },
   cold,
   distance,
+  interfaces,
   mirrors,
   neighbours,
   release,

@@ -38,8 +38,7 @@ test('every saved result is shown, and no table of figures is written by hand', 
 });
 
 test.each(Object.keys(results))('the figures of %s come from its default method, on Node.js 24 or later', (name) => {
-  // The queue's section shows only a part of its benchmark.
-  expect(results[name]?.command).toBe(`npm run bench -- ${name === 'queue' ? 'queue --parts worker' : name}`);
+  expect(results[name]?.command).toBe(`npm run bench -- ${name}`);
   expect(results[name]?.machine.node).toMatch(/^v2[4-9]\./);
 });
 
