@@ -121,6 +121,7 @@ const modules = {
   /** Uses the client's public calls. `keyv` is not a dependency, so its adapter may not import it. */
   'libraries/adapters': {
     values: [
+      'libraries/common/conditional-set',
       'client/connect',
       'client/flotilla-error',
       'client/keys/json-text',

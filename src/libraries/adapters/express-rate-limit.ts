@@ -15,8 +15,9 @@
  */
 import { createHash } from 'node:crypto';
 import { ttlMsMax } from '../../api/ttl.ts';
-import type { Entry, Store } from '../../client/connect.ts';
+import type { Entry, SetOptions, SetResult, Store } from '../../client/connect.ts';
 import { invalidArgument, type FlotillaError } from '../../client/flotilla-error.ts';
+import { maybeSet } from '../common/conditional-set.ts';
 import type { AdapterConnection } from './connection.ts';
 import { checkOptions, connectionOn } from './express-arguments.ts';
 import { CircuitBreaker, warn } from './outage.ts';
@@ -63,6 +64,8 @@ export class FlotillaRateLimitStore {
   /** Decrements and resets, which the middleware and applications do not await. */
   readonly #pending = new PendingWrites();
   readonly #breaker = new CircuitBreaker((key) => this.#store.get(key));
+  /** The keys on which a put that starts a window is in flight. */
+  readonly #starting = new Set<string>();
   #windowMs: number | undefined;
 
   /**
@@ -179,6 +182,8 @@ export class FlotillaRateLimitStore {
     // Of concurrent first hits, one starts the window and the others count in it.
     const end = Date.now() + windowMs;
     const contentType = `text/plain; charset=utf-8; window=${windowMs}; reset=${end}`;
+    const first = await this.#maybeStartWindow({ key, entry }, { ttl, contentType });
+    if (first !== undefined) return { totalHits: 1, resetTime: resetTimeOf(end, first.expiresAt) };
     const { results } = await this.#store.txn({
       compare: [{ key, etag: entry?.etag ?? null }],
       then: [{ op: 'put', key, value: '1', ttl, contentType }],
@@ -195,6 +200,17 @@ export class FlotillaRateLimitStore {
     }
     const totalHits = result.type === 'increment' ? Math.max(1, Number(result.value)) : 1;
     return { totalHits, resetTime: resetTimeOf(end, result.expiresAt) };
+  }
+
+  /**
+   * Most first hits have no rival, and need only a put. Undefined if this one has a rival, and nothing was written. Of a
+   * burst only the first tries, because the puts of the others would fail.
+   */
+  async #maybeStartWindow({ key, entry }: Counter, options: SetOptions): Promise<SetResult | undefined> {
+    if (this.#starting.has(key)) return undefined;
+    const condition = entry === undefined ? ({ ifNoneMatch: '*' } as const) : { ifMatch: entry.etag };
+    this.#starting.add(key);
+    return maybeSet(this.#store, key, '1', { ...options, ...condition }).finally(() => this.#starting.delete(key));
   }
 
   /**

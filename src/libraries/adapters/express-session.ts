@@ -30,7 +30,7 @@ export interface FlotillaSessionStoreOptions {
 }
 
 /** Structural, so that a store from `flotilla` fits the adapter of `flotilla-client`. */
-type SessionStoreCalls = Pick<Store, 'get' | 'touch' | 'txn' | 'scan' | 'count'>;
+type SessionStoreCalls = Pick<Store, 'get' | 'set' | 'touch' | 'txn' | 'scan' | 'count'>;
 type Callback<Result = void> = (error: FlotillaError | null, result?: Result) => void;
 type ExpressRequest = Parameters<expressSession.Store['createSession']>[0];
 
@@ -85,7 +85,7 @@ export class FlotillaSessionStore extends expressSession.Store {
   get(id: string, callback: Callback<SessionData | null>): void {
     this.#report('read', callback, async () => {
       const atMs = Date.now();
-      const stored = await this.#pending.after([id], () => this.#breaker.run(id, () => this.#records.read(id)));
+      const stored = await this.#pending.after([id], () => this.#breaker.run(id, () => this.#records.load(id)));
       return stored === undefined ? null : this.#loaded(id, stored.session, atMs);
     });
   }
@@ -128,12 +128,7 @@ export class FlotillaSessionStore extends expressSession.Store {
   override touch(id: string, session: SessionData, callback?: Callback): void {
     this.#report('write', callback, async () => {
       const [copy, deadline] = [JSON.stringify({ cookie: session.cookie }), deadlineOf(session)];
-      const renew = async (): Promise<void> => {
-        const stored = await this.#records.read(id);
-        if (stored === undefined) return;
-        const value = JSON.stringify({ ...stored.session, ...(JSON.parse(copy) as object) });
-        await this.#records.write(id, value, deadline, { etag: stored.etag });
-      };
+      const renew = (): Promise<void> => this.#records.renew(id, JSON.parse(copy) as Partial<SessionData>, deadline);
       await this.#pending.overwrite(id, 'touch', () => this.#breaker.run(id, renew));
     });
   }

@@ -15,8 +15,9 @@
 import type { SessionData } from 'express-session';
 import { ttlMsMax } from '../../api/ttl.ts';
 import type { Entry, ScanEntry, Store } from '../../client/connect.ts';
+import { maybeSet } from '../common/conditional-set.ts';
 
-export type SessionCalls = Pick<Store, 'get' | 'txn' | 'scan'>;
+export type SessionCalls = Pick<Store, 'get' | 'set' | 'txn' | 'scan'>;
 
 export interface StoredSession {
   readonly session: SessionData;
@@ -31,11 +32,16 @@ export const tombstoneTtlMs = 86_400_000;
 const importGapMsMax = 60_000;
 /** The limit for `list`. */
 const readsInFlightMax = 256;
+/** They bound the memory for the sessions of requests in flight. The touch of any other session reads it again. */
+const loadedSessionsMax = 1000;
+const loadedBytesMax = 16 * 1024;
 
 export class SessionRecords {
   readonly #store: SessionCalls;
   readonly #prefix: string;
   readonly #ttlMs: number;
+  /** The entries that `load` has read and that this object has not written since, by id, with the oldest first. */
+  readonly #loaded = new Map<string, Entry>();
 
   /** `ttlMs` applies to a session whose cookie has no deadline. */
   constructor(store: SessionCalls, prefix: string, ttlMs: number) {
@@ -45,11 +51,32 @@ export class SessionRecords {
   }
 
   async read(id: string): Promise<StoredSession | undefined> {
+    return this.#sessionOf(id, await this.#store.get(this.#key('live', id)));
+  }
+
+  /** Like `read`, for a request that will probably end with `renew`. */
+  async load(id: string): Promise<StoredSession | undefined> {
     const entry = await this.#store.get(this.#key('live', id));
-    if (entry === undefined) return undefined;
-    const session = entry.json<SessionData>();
-    if (isLive(entry, session)) return { session, etag: entry.etag };
-    return storedEndOf(entry) === undefined ? this.#readWithExpiryKey(id) : undefined;
+    this.#loaded.delete(id);
+    if (entry !== undefined && entry.value.length <= loadedBytesMax) this.#loaded.set(id, entry);
+    if (this.#loaded.size > loadedSessionsMax) this.#loaded.delete(this.#loaded.keys().next().value as string);
+    return this.#sessionOf(id, entry);
+  }
+
+  /**
+   * Replaces some fields of a live session. If another process writes it during this call, that write stays.
+   *
+   * Safety: the entry from `load` may be of any age. The write compares its ETag, which never recurs, so it applies only
+   * if a new read would have returned the same entry. Whether the session has ended is judged by the time of this call.
+   * A write that has replaced that entry may have come before this call, so the session is then read and renewed again.
+   */
+  async renew(id: string, fields: Partial<SessionData>, deadline: number | undefined): Promise<void> {
+    const maybeRenew = async (stored: StoredSession | undefined): Promise<boolean> =>
+      stored !== undefined &&
+      this.write(id, JSON.stringify({ ...stored.session, ...fields }), deadline, { etag: stored.etag });
+    const loaded = this.#loaded.get(id);
+    if (loaded !== undefined && (await maybeRenew(await this.#sessionOf(id, loaded)))) return;
+    await maybeRenew(await this.read(id));
   }
 
   async *list(): AsyncGenerator<[id: string, session: SessionData]> {
@@ -82,6 +109,12 @@ export class SessionRecords {
     const nowMs = Date.now();
     const end = deadline ?? nowMs + this.#ttlMs;
     const ttl = `${Math.min(Math.max(1, end - nowMs), ttlMsMax)}ms`;
+    const options = { ttl, contentType: `application/json; expires=${end}` };
+    this.#loaded.delete(id);
+    if (deadline === undefined && condition !== 'not destroyed') {
+      const ifMatch = condition === 'exists' ? '*' : condition.etag;
+      return (await maybeSet(this.#store, key, value, { ...options, ifMatch })) !== undefined;
+    }
     const { succeeded } = await this.#store.txn({
       compare: [
         condition === 'not destroyed'
@@ -89,7 +122,7 @@ export class SessionRecords {
           : { key, ...(condition === 'exists' ? { exists: true } : condition) },
       ],
       then: [
-        { op: 'put', key, value, ttl, contentType: `application/json; expires=${end}` },
+        { op: 'put', key, value, ...options },
         ...(deadline === undefined ? [] : [{ op: 'put', key: this.#key('expiry', id), value: '', ttl } as const]),
       ],
     });
@@ -97,6 +130,7 @@ export class SessionRecords {
   }
 
   async destroy(id: string): Promise<void> {
+    this.#loaded.delete(id);
     await this.#store.txn({
       then: [
         { op: 'delete', key: this.#key('live', id) },
@@ -104,6 +138,14 @@ export class SessionRecords {
         { op: 'put', key: this.#key('destroyed', id), value: '', ttl: `${tombstoneTtlMs}ms` },
       ],
     });
+  }
+
+  /** Each call parses the entry again, because the application changes the object that it gets. */
+  async #sessionOf(id: string, entry: Entry | undefined): Promise<StoredSession | undefined> {
+    if (entry === undefined) return undefined;
+    const session = entry.json<SessionData>();
+    if (isLive(entry, session)) return { session, etag: entry.etag };
+    return storedEndOf(entry) === undefined ? this.#readWithExpiryKey(id) : undefined;
   }
 
   async #readWithExpiryKey(id: string): Promise<StoredSession | undefined> {

@@ -23,7 +23,7 @@ export class SimulatedStore {
   readonly client = {
     get: this.#call('get', (key: string) => this.#get(key)),
     getMany: this.#call('get', (keys: string[]) => keys.map((key) => this.#get(key))),
-    set: this.#call('set', this.#put.bind(this)),
+    set: this.#call('set', this.#set.bind(this)),
     touch: this.#call('touch', this.#touch.bind(this)),
     increment: this.#call('increment', this.#increment.bind(this)),
     delete: this.#call('delete', this.#delete.bind(this)),
@@ -65,6 +65,14 @@ export class SimulatedStore {
     const expiresAt = stored.expiresAt === Infinity ? undefined : new Date(stored.expiresAt + this.#downtimeMs);
     const json = (): unknown => JSON.parse(stored.value);
     return { ...stored, key, keyText: key, expiresAt, text: () => stored.value, json };
+  }
+
+  #set(key: string, value: string, options: SetOptions = {}) {
+    const { ifMatch, ifNoneMatch } = options;
+    const etag = this.#live(key)?.etag;
+    const matches = (condition: string | undefined): boolean => etag !== undefined && [etag, '*'].includes(condition!);
+    if ((ifMatch !== undefined && !matches(ifMatch)) || matches(ifNoneMatch)) throw failure('precondition_failed');
+    return this.#put(key, value, options);
   }
 
   #put(key: string, value: string, { ttl, contentType = '' }: SetOptions = {}) {
