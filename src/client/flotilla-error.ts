@@ -167,3 +167,10 @@ export function invalidArgument(detail: string): FlotillaError {
 export function hasCode(error: unknown, code: FlotillaError['code']): error is FlotillaError {
   return error instanceof FlotillaError && error.code === code;
 }
+
+/** For a commit with an unknown outcome. It omits the usual advice to retry with a key, which `call` does not take. */
+export function undecidedWrite(call: string, cause: FlotillaError): FlotillaError {
+  const { code, status, requestId } = cause;
+  const detail = `The ${call} failed (${code}), but its write may have been applied, or may still be. It was not rerun.`;
+  return new FlotillaError({ code, status, requestId, detail, outcome: 'unknown', retryable: false, cause });
+}

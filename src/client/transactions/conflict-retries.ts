@@ -3,7 +3,7 @@ import { performance } from 'node:perf_hooks';
 import { clearTimeout, setTimeout } from '../../base/real-timers.ts';
 import { onAbort } from '../abort.ts';
 import type { CallLimits } from '../calls/caller.ts';
-import { FlotillaError } from '../flotilla-error.ts';
+import { FlotillaError, undecidedWrite } from '../flotilla-error.ts';
 import { isRangeName, quoteName } from './key-names.ts';
 import type { KeyTurns, KeyTurnTicket } from './key-turns.ts';
 import { clientLimits } from '../limits.ts';
@@ -35,8 +35,6 @@ const expiredReason =
   'meanwhile, or it was split or restored. Do slow work before scanning, or read the keys with get.';
 
 const backOffMsMax = 1000;
-/** A request that is cut short by the deadline would end `unknown`, or blame a healthy node. */
-const requestMsMin = 1000;
 const slackMsMax = 250;
 const keysShownMax = 5;
 /**
@@ -92,7 +90,7 @@ export class ConflictRetries {
     this.#reading += 1;
     try {
       if (this.#waiting !== undefined) await this.#waiting;
-      return await send(this.#limits(this.#lastConflict === undefined ? 0 : requestMsMin));
+      return await send(this.#limits(this.#lastConflict === undefined ? 0 : clientLimits.lateRequestMsMin));
     } finally {
       this.#reading -= 1;
     }
@@ -114,7 +112,7 @@ export class ConflictRetries {
    */
   maybeWrite(names: readonly string[], timeoutMsMax?: number): CallLimits | undefined {
     const { keyTurns } = this.#options;
-    const limits = this.#limits(requestMsMin, timeoutMsMax);
+    const limits = this.#limits(clientLimits.lateRequestMsMin, timeoutMsMax);
     this.#written = names;
     if (this.#ticket?.state !== 'holding' && names.length > 0) {
       if (names.some((name) => keyTurns.isBusy(name))) return undefined;
@@ -158,11 +156,8 @@ export class ConflictRetries {
     return this.#conflicts > 0 && error.code === 'deadline_exceeded' ? this.#outOfTime(error) : error;
   }
 
-  /** The error for a write with an unknown outcome. It omits the usual advice to retry with the idempotency key. */
   undecided(cause: FlotillaError): FlotillaError {
-    const { code, status, requestId } = cause;
-    const detail = `The ${this.#options.call} failed (${code}), but its write may have been applied, or may still be. It was not rerun.`;
-    return new FlotillaError({ code, status, requestId, detail, outcome: 'unknown', retryable: false, cause });
+    return undecidedWrite(this.#options.call, cause);
   }
 
   /** Throws once the deadline has passed. Until then a request gets `timeoutMsMin`, even if that ends later. */

@@ -145,12 +145,13 @@ async function groupedPut<Value>(
   put: RecordPut<Value>,
 ): Promise<BulkWrite<Value>> {
   const { id } = put;
-  const { text } = await put.encoding;
+  const { value, text } = await put.encoding;
   const json = maybeJson(text);
   const entries = definition.indexes.flatMap((index) => index.entriesOf(id, json));
   const bytes = Buffer.byteLength(text) + Buffer.byteLength(entries.join(id));
   const write = recordPut(definition, put);
-  return { ...write, id, bytes, keys: 1 + entries.length, run: (tx) => writeRecord(tx, write, unlimited) };
+  const created = put.mode === 'insert' ? { id, text, ttlMs: put.ttlMs, result: value } : undefined;
+  return { ...write, id, bytes, created, keys: 1 + entries.length, run: (tx) => writeRecord(tx, write, unlimited) };
 }
 
 function groupedDelete(definition: CollectionDefinition, id: string): BulkWrite<boolean> {

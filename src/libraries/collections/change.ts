@@ -2,13 +2,14 @@
  * Changes a record together with its index entries.
  *
  * Safety: every write reads the record in its transaction, so the entries that it deletes are those of the version that
- * it replaces. It also reads each unique entry that it takes, so of two claimants only one commits.
+ * it replaces. It also reads each unique entry that it takes, so of two claimants only one commits. An insert may
+ * compare those keys without reading them: see `create.ts`.
  */
 import type { FlotillaError } from '../../client/flotilla-error.ts';
 import { refusal } from '../common/errors.ts';
 import { maybeJson } from '../common/json.ts';
 import type { CollectionDefinition, StoredRecord } from './definition.ts';
-import type { EntryReader, SeenEntry, WriteDraft } from './draft.ts';
+import type { DraftWrite, EntryReader, SeenEntry, WriteDraft } from './draft.ts';
 import { entryTtlMs, ttlsOf } from './expiry.ts';
 import type { IndexKeys } from './layout.ts';
 import { mayLackEntries, olderOwnerOf } from './older-owners.ts';
@@ -32,19 +33,33 @@ export async function draftChange(
   draft: WriteDraft,
   change: RecordChange,
 ): Promise<void> {
-  const { id, stored, text, ttlMs } = change;
+  const { id, stored, ttlMs } = change;
   const key = definition.records.keyOf(id);
-  const { added, removed } = await planChange(definition, draft, change);
-  const needsTtlLeft = ttlMs === 'keep' && stored?.expiresAt !== undefined && added.length > 0;
+  const plan = await planChange(definition, draft, change);
+  const needsTtlLeft = ttlMs === 'keep' && stored?.expiresAt !== undefined && plan.added.length > 0;
   const keptMs = needsTtlLeft ? await ttlsOf(draft.tx).leftMs(definition, key, stored) : undefined;
-  const leftMs = ttlMs === 'keep' ? keptMs : ttlMs;
+  for (const write of writesOfChange(key, change, plan, keptMs)) draft.add(write);
+}
 
-  // In this order, even a transaction that cannot take writes back leaves no record without its entries.
-  for (const entry of added) draft.add({ key: entry, text: JSON.stringify(id), ttlMs: entryTtlMs(leftMs) });
+/** `keptMs` is the time that the record has left, if it keeps its TTL. */
+export function writesOfChange(
+  key: string,
+  { id, stored, text, ttlMs }: RecordChange,
+  { added, removed }: EntryChanges,
+  keptMs?: number,
+): DraftWrite[] {
   const keepTtl = ttlMs === 'keep';
-  if (text === undefined) draft.add({ key });
-  else if (!keepTtl || text !== stored?.text()) draft.add({ key, text, ttlMs: leftMs, keepTtl });
-  for (const entry of removed) draft.add({ key: entry });
+  const leftMs = keepTtl ? keptMs : ttlMs;
+  // In this order, even a transaction that cannot take writes back leaves no record without its entries.
+  const writes = added.map((entry): DraftWrite => ({
+    key: entry,
+    text: JSON.stringify(id),
+    ttlMs: entryTtlMs(leftMs),
+  }));
+  if (text === undefined) writes.push({ key });
+  else if (!keepTtl || text !== stored?.text()) writes.push({ key, text, ttlMs: leftMs, keepTtl });
+  for (const entry of removed) writes.push({ key: entry });
+  return writes;
 }
 
 /** It only reads, and the transaction remembers its reads. So a write can call it early, to fetch what it will need. */

@@ -57,7 +57,7 @@ function guardOf(tx: Tx, definition: CollectionDefinition): IndexGuard {
 }
 
 /** Guards the changes that one run of a transaction makes in one collection. */
-class IndexGuard implements CommitGuard {
+export class IndexGuard implements CommitGuard {
   readonly changes: GuardedChange[] = [];
   readonly #definition: CollectionDefinition;
 

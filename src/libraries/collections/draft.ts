@@ -16,7 +16,7 @@ export interface EntryReader {
   get(key: string): Promise<SeenEntry | undefined>;
 }
 
-interface DraftWrite {
+export interface DraftWrite {
   readonly key: string;
   /** The JSON. Without it, the key is deleted. */
   readonly text?: string;
@@ -56,12 +56,16 @@ export class WriteDraft implements EntryReader {
   apply(): void {
     const { tx } = this;
     allOrNothing(tx, () => {
-      for (const { key, text, ttlMs, keepTtl } of this.#writes) {
-        if (text === undefined) tx.delete(key);
-        else tx.set(key, text, { ...asJson, ...(keepTtl === true ? { keepTtl } : recordExpiry(ttlMs)) });
+      for (const write of this.#writes) {
+        if (write.text === undefined) tx.delete(write.key);
+        else tx.set(write.key, write.text, putOptionsOf(write));
       }
     });
     for (const { key, ttlMs } of this.#writes) if (ttlMs !== undefined) ttlsOf(tx).remember(key, ttlMs);
     for (const listener of this.#listeners) listener();
   }
+}
+
+export function putOptionsOf({ ttlMs, keepTtl }: DraftWrite): { contentType: string; ttl?: string; keepTtl?: true } {
+  return { ...asJson, ...(keepTtl === true ? { keepTtl } : recordExpiry(ttlMs)) };
 }

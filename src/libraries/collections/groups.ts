@@ -4,6 +4,7 @@ import type { CallOptions, Tx } from '../../client/connect.ts';
 import { hasCode } from '../../client/flotilla-error.ts';
 import { Deadline } from '../common/deadline.ts';
 import { allOf } from './change.ts';
+import { maybeCreate, type NewRecord } from './create.ts';
 import type { CollectionDefinition } from './definition.ts';
 import { explainedTimeout } from './older-owners.ts';
 import { ownTransaction } from './scope.ts';
@@ -14,6 +15,8 @@ export interface GroupedWrite<Result> {
   readonly bytes: number;
   readonly keys: number;
   readonly run: (tx: Tx) => Promise<Result>;
+  /** Set for an insert, which usually needs no read. */
+  readonly created?: (NewRecord & { readonly result: Result }) | undefined;
 }
 
 /** `results` are those of the first writes, which have been committed. */
@@ -94,11 +97,18 @@ function fittingWrites<Write extends GroupedWrite<unknown>>(writes: readonly Wri
 
 /** Undefined if a group of several records met a conflict. Nothing has been written then. */
 async function maybeCommit<Result>(
-  { store, records }: CollectionDefinition,
+  definition: CollectionDefinition,
   group: readonly GroupedWrite<Result>[],
   pace: GroupPace,
   call: CallOptions,
 ): Promise<Result[] | undefined> {
+  const { store, records } = definition;
+  const deadline = new Deadline(call);
+  const created = group.flatMap((write) => write.created ?? []);
+  if (created.length === group.length && (await maybeCreate(definition, created, deadline))) {
+    pace.hasRead([]);
+    return created.map(({ result }) => result);
+  }
   let runs = 0;
   return ownTransaction(
     store,
@@ -107,7 +117,7 @@ async function maybeCommit<Result>(
       if (runs > 1 && group.length > 1) return undefined;
       const reading = tx.getMany(group.map(({ id }) => records.keyOf(id)));
       // A write may also wait for reads outside the transaction, which lack the limits of this call.
-      const writing = new Deadline(call).wait(allOf(group.map(({ run }) => run(tx))));
+      const writing = deadline.wait(allOf(group.map(({ run }) => run(tx))));
       const [stored, results] = await Promise.all([reading, writing]);
       pace.hasRead(stored);
       return results;

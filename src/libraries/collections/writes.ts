@@ -13,6 +13,7 @@ import { inOrderUntil } from '../common/in-order.ts';
 import { isThenable, maybeJson } from '../common/json.ts';
 import { planChange, type RecordChange } from './change.ts';
 import { draftGuardedChange, withFreshIndexes } from './commit-guard.ts';
+import { maybeCreate } from './create.ts';
 import { encodeRecord, withListedIndexes, type CollectionDefinition } from './definition.ts';
 import { WriteDraft } from './draft.ts';
 import { updateCall, writeCall } from './options.ts';
@@ -66,6 +67,10 @@ export function recordWrites<Input, Value>(
     // The transaction may refuse its options before it awaits this.
     encoding.catch(() => undefined);
     const ttlMs = durationMs(options.ttl);
+    if (mode === 'insert' && !scope.isTransaction) {
+      const { value, text } = await deadline.wait(encoding);
+      if (await maybeCreate(definition, [{ id, text, ttlMs }], deadline)) return value;
+    }
     return scope.transact(
       (tx) => writeRecord(tx, recordPut(definition, { mode, id, encoding, ttlMs }), deadline),
       deadline.call,

@@ -4,6 +4,7 @@ import type { CallOptions, Store, Tx } from '../../../src/client/connect.ts';
 type Method =
   | 'get'
   | 'getMany'
+  | 'set'
   | 'batch'
   | 'deletePrefix'
   | 'page'

@@ -130,7 +130,7 @@ describe('bulk writes', () => {
   it('take more keys than a transaction, in few transactions', async () => {
     let transactions = 0;
     const transaction = (send: () => unknown) => ((transactions += 1), send());
-    const counted = postsOf(intercepted(store, { transaction }));
+    const counted = postsOf(intercepted(store, { transaction, txn: transaction }));
     expect((await counted.insertMany(range(700).map(itemOf))).at(-1)).toEqual(itemOf(699).value);
     await counted.setMany(range(700).map((n) => ({ id: `p${n}`, value: { tags: ['x', 'y'] } })));
     expect(await counted.deleteMany(range(800).map((n) => `p${n + 1}`))).toBe(699);
@@ -166,12 +166,12 @@ describe('bulk writes', () => {
 
   it('name the records of a commit whose response was lost', async () => {
     let transactions = 0;
-    const transaction = async (send: () => Promise<unknown>) => {
+    const txn = async (send: () => Promise<unknown>) => {
       const result = await send();
       if ((transactions += 1) < 2) return result;
       throw new FlotillaError({ code: 'unreachable', detail: 'Lost.', outcome: 'unknown', retryable: false });
     };
-    const failing = postsOf(intercepted(store, { transaction })).insertMany(range(200).map(itemOf));
+    const failing = postsOf(intercepted(store, { txn })).insertMany(range(200).map(itemOf));
     const { written = [], undecided = [] } = (await failing.catch((error: unknown) => error)) as FlotillaError;
     const stored = (await all(posts.list())).map(({ id }) => id);
     expect([written.length > 0, undecided.length > 0, stored]).toEqual([true, true, [...written, ...undecided].sort()]);

@@ -199,6 +199,13 @@ describe('a writer that does not declare an index', () => {
     expect((await store.get('users/unique/email/s:new!'))?.expiresAt).toBeDefined();
   });
 
+  it('adds the entries of an insert that was in flight during the build', async () => {
+    const set = vi.fn<(send: () => unknown) => unknown>((send) => users.buildIndexes().then(send));
+    await plainOf(intercepted(other, { set })).insert('ada', { email: 'a' });
+    expect(set).toHaveBeenCalled();
+    await expectAgreement();
+  });
+
   it('warns if such a commit has taken a value of another record, because it cannot be refused any more', async () => {
     const warn = vi.spyOn(process, 'emitWarning').mockReturnValue();
     onTestFinished(() => warn.mockRestore());

@@ -65,7 +65,7 @@ it('reruns a write at most once for a new index, beside two builds', { timeout: 
     let writes = 0;
     for (let isLast = false; !isLast; writes += 1) {
       isLast = isBuilt;
-      await plain.insert(`new${at}-${writes}`, { email: `new${at}-${writes}` });
+      await plain.set(`new${at}-${writes}`, { email: `new${at}-${writes}` });
     }
     return { ...counts, writes };
   });
