@@ -57,16 +57,19 @@ export async function checkDump(read: Rereadable, cluster: ClusterCheck, options
     charactersMax = Math.min(charactersMax, parser.characters + charactersAfterProblemMax);
   };
   try {
-    for await (const record of selected(read, parser, options, (prefix) => unmatched.delete(prefix))) {
-      if (record instanceof InputError) {
-        report(record);
-      } else {
-        count(record, tally, options);
-        if (isSkipped(record, options)) continue;
-        report(cluster.add(record));
-        if (cluster.isSuspect(record) && (await cluster.oversized()).length > 0) charactersMax = 0;
+    for await (const records of selected(read, parser, options, (prefix) => unmatched.delete(prefix))) {
+      for (const record of records) {
+        if (record instanceof InputError) {
+          report(record);
+        } else {
+          count(record, tally, options);
+          if (isSkipped(record, options)) continue;
+          report(cluster.add(record));
+          if (cluster.isSuspect(record) && (await cluster.oversized()).length > 0) charactersMax = 0;
+        }
+        isFullyChecked = problems.length < problemsMax && parser.characters <= charactersMax;
+        if (!isFullyChecked) break;
       }
-      isFullyChecked = problems.length < problemsMax && parser.characters <= charactersMax;
       if (!isFullyChecked) break;
     }
     if (parser.isBackup && isFullyChecked) await readBackup(read());

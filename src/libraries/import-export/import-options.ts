@@ -2,7 +2,7 @@
 import { remainingTtlMs } from '../../api/backup/elapsed-time.ts';
 import type { DumpOptions, DumpParser, ImportRecord } from './dump-parser.ts';
 import { InputError, quoted } from './input-error.ts';
-import { readDump, type Rereadable } from './read-dump.ts';
+import { readDump, type ChunkRecords, type Rereadable } from './read-dump.ts';
 
 export interface ImportOptions extends DumpOptions {
   readonly dryRun?: boolean | undefined;
@@ -30,23 +30,27 @@ export async function* selected(
   parser: DumpParser,
   options: ImportOptions,
   onMatch?: (prefix: string) => void,
-): AsyncGenerator<ImportRecord | InputError> {
+): AsyncGenerator<ChunkRecords> {
   const texts = options.prefixes.length === 0 ? [''] : options.prefixes;
   const prefixes = texts.map((text) => ({ text, bytes: Buffer.from(text) }));
   const to = options.into === undefined ? undefined : Buffer.from(options.into);
-  for await (const record of readDump(read, parser)) {
-    if (record instanceof InputError) {
-      yield record;
-      continue;
+  function* select(records: ChunkRecords): ChunkRecords {
+    for (const record of records) {
+      if (record instanceof InputError) {
+        yield record;
+        continue;
+      }
+      const matches = prefixes.filter(({ bytes }) => bytes.equals(record.key.subarray(0, bytes.length)));
+      for (const { text } of matches) onMatch?.(text);
+      const [from] = matches;
+      if (from === undefined) continue;
+      const key = to === undefined ? record.key : Buffer.concat([to, record.key.subarray(from.bytes.length)]);
+      if (key.length > 0) yield { ...record, key };
+      else yield new InputError(`Without its prefix, the key ${quoted(record.key)} is empty.`, record.place);
     }
-    const matches = prefixes.filter(({ bytes }) => bytes.equals(record.key.subarray(0, bytes.length)));
-    for (const { text } of matches) onMatch?.(text);
-    const [from] = matches;
-    if (from === undefined) continue;
-    const key = to === undefined ? record.key : Buffer.concat([to, record.key.subarray(from.bytes.length)]);
-    if (key.length > 0) yield { ...record, key };
-    else yield new InputError(`Without its prefix, the key ${quoted(record.key)} is empty.`, record.place);
   }
+  const takesAll = options.prefixes.length === 0 && to === undefined;
+  for await (const records of readDump(read, parser)) yield takesAll ? records : select(records);
 }
 
 export function isSkipped({ dropped }: ImportRecord, { skipLeased }: ImportOptions): boolean {

@@ -17,13 +17,13 @@ export interface ImportWriteOptions extends ImportOptions {
   readonly spared: KeySet | undefined;
 }
 
-/** Writes are sent in waves of at most this size, which the client packs into batches. */
-const waveRecordsMax = 2000;
-const waveBytesMax = 4 * 1024 * 1024;
+/** The limits of the writes in flight, which the client packs into batches. */
+const inFlightRecordsMax = 2000;
+const inFlightBytesMax = 4 * 1024 * 1024;
 
 /**
- * Writes a dump that passed `checkDump`, and calls `onDone` for each record. After a failure, no call is in flight any
- * more. A key appears only once in a wave, so records with the same key apply in order.
+ * Writes a dump that passed `checkDump`, and calls `onDone` for each record. Later records are parsed while earlier ones
+ * commit. After a failure, no further write starts, and no call is in flight any more.
  */
 export async function writeDump(
   read: Rereadable,
@@ -31,23 +31,66 @@ export async function writeDump(
   options: ImportWriteOptions,
   onDone: (outcome: RecordOutcome) => void,
 ): Promise<void> {
-  const wave = new Map<string, ImportRecord>();
-  let waveBytes = 0;
-  const flush = async (): Promise<void> => {
-    const writes = Array.from(wave.values(), (record) => importRecord(store, record, options).then(onDone));
-    const failure = (await Promise.allSettled(writes)).find((one) => one.status === 'rejected');
-    if (failure !== undefined) throw failure.reason;
-    wave.clear();
-    waveBytes = 0;
-  };
-  for await (const record of selected(read, new DumpParser(options), options)) {
-    if (record instanceof InputError) throw record;
-    const name = record.key.toString('latin1');
-    if (wave.has(name) || wave.size >= waveRecordsMax || waveBytes >= waveBytesMax) await flush();
-    wave.set(name, record);
-    waveBytes += record.key.length + record.value.length;
+  const writes = new ImportWrites((record) => importRecord(store, record, options).then(onDone));
+  try {
+    for await (const records of selected(read, new DumpParser(options), options)) {
+      for (const record of records) {
+        if (record instanceof InputError) throw record;
+        while (!writes.maybeStart(record)) await writes.nextEnd();
+      }
+    }
+  } finally {
+    while (!writes.isIdle) await writes.nextEnd();
   }
-  await flush();
+  writes.throwIfFailed();
+}
+
+/** Safety: concurrent calls have no order, so a record waits until an earlier one with its key has been written. */
+class ImportWrites {
+  readonly #write: (record: ImportRecord) => Promise<void>;
+  /** The keys in flight, in Latin-1. */
+  readonly #names = new Set<string>();
+  #bytes = 0;
+  #failure: { readonly error: unknown } | undefined;
+  #onEnd: (() => void) | undefined;
+
+  constructor(write: (record: ImportRecord) => Promise<void>) {
+    this.#write = write;
+  }
+
+  get isIdle(): boolean {
+    return this.#names.size === 0;
+  }
+
+  /** Returns false if the record must wait for a write in flight. Throws once any write has failed. */
+  maybeStart(record: ImportRecord): boolean {
+    this.throwIfFailed();
+    const name = record.key.toString('latin1');
+    if (this.#names.has(name) || this.#names.size >= inFlightRecordsMax || this.#bytes >= inFlightBytesMax)
+      return false;
+    const bytes = record.key.length + record.value.length;
+    this.#names.add(name);
+    this.#bytes += bytes;
+    const end = (): void => {
+      this.#names.delete(name);
+      this.#bytes -= bytes;
+      this.#onEnd?.();
+    };
+    this.#write(record).then(end, (error: unknown) => {
+      this.#failure ??= { error };
+      end();
+    });
+    return true;
+  }
+
+  /** Resolves when a write in flight has ended. There must be one. */
+  nextEnd(): Promise<void> {
+    return new Promise((resolve) => (this.#onEnd = resolve));
+  }
+
+  throwIfFailed(): void {
+    if (this.#failure !== undefined) throw this.#failure.error;
+  }
 }
 
 async function importRecord(store: Store, record: ImportRecord, options: ImportWriteOptions): Promise<RecordOutcome> {

@@ -5,13 +5,19 @@ import { decodeStream, EncodingError } from '../../base/text-encoding.ts';
 import { isEventLoopTurnOver, waitForEventLoopTurn } from '../../base/event-loop-turns.ts';
 import type { DumpParser, ImportRecord } from './dump-parser.ts';
 import { InputError, unknownFormat } from './input-error.ts';
-import { JsonSplitter } from './json-splitter.ts';
+import { JsonSplitter, type JsonObjectText } from './json-splitter.ts';
 
 /** Each call starts again at the first byte. */
 export type Rereadable = () => ByteSource;
 
-/** Yields each record, or the reason why it is bad. Throws an `InputError` if reading cannot continue. */
-export async function* readDump(read: Rereadable, parser: DumpParser): AsyncGenerator<ImportRecord | InputError> {
+/**
+ * Each record of a chunk of the input, or the reason why it is bad. They are parsed on demand, so the consumer must finish
+ * them before it asks for the next chunk. Awaiting each record by itself would cost about as much as parsing it.
+ */
+export type ChunkRecords = Iterable<ImportRecord | InputError>;
+
+/** It or a chunk throws an `InputError` if reading cannot continue. */
+export async function* readDump(read: Rereadable, parser: DumpParser): AsyncGenerator<ChunkRecords> {
   const splitter = new JsonSplitter();
   let isBlank = true;
   let hasJson = false;
@@ -19,12 +25,8 @@ export async function* readDump(read: Rereadable, parser: DumpParser): AsyncGene
     for await (const text of decodeStream(decompress(read()))) {
       isBlank &&= text.trim() === '';
       hasJson ||= /[{[]/.test(text);
-      for (const object of splitter.push(text)) {
-        if (isEventLoopTurnOver()) await waitForEventLoopTurn();
-        const record = parser.parse(object);
-        if (record instanceof InputError && parser.format === undefined) throw record;
-        if (record !== undefined) yield record;
-      }
+      if (isEventLoopTurnOver()) await waitForEventLoopTurn();
+      yield recordsOf(splitter.push(text), parser);
     }
   } catch (error) {
     if (error instanceof BackupError && error.problem === 'not_a_backup') throw new InputError(error.message);
@@ -39,4 +41,12 @@ export async function* readDump(read: Rereadable, parser: DumpParser): AsyncGene
   if (!hasJson) throw unknownFormat('the input has no JSON object or array');
   splitter.end();
   parser.end();
+}
+
+function* recordsOf(objects: Iterable<JsonObjectText>, parser: DumpParser): ChunkRecords {
+  for (const object of objects) {
+    const record = parser.parse(object);
+    if (record instanceof InputError && parser.format === undefined) throw record;
+    if (record !== undefined) yield record;
+  }
 }

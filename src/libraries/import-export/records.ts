@@ -43,7 +43,9 @@ function decodeFlotilla(fields: Fields): DecodedRecord {
   if (value === undefined) {
     throw new InputError('The record has no "value" or "valueBase64". Output of --keys-only cannot be imported.');
   }
-  const [ttlMs, ttl, expiresAt] = ['ttlMs', 'ttl', 'expiresAt'].map((name) => fields[name] ?? undefined);
+  const ttlMs = fields['ttlMs'] ?? undefined;
+  const ttl = fields['ttl'] ?? undefined;
+  const expiresAt = fields['expiresAt'] ?? undefined;
   if ([ttlMs, ttl, expiresAt].filter((one) => one !== undefined).length > 1) {
     throw new InputError('Use only one of "ttlMs", "ttl" and "expiresAt".');
   }
@@ -83,7 +85,9 @@ function checkedKey(key: Buffer | undefined): Buffer {
 }
 
 function textOrBase64(fields: Fields, name: 'key' | 'value'): Buffer | undefined {
-  const [text, bytes] = [textOf(fields, name), base64Of(fields, `${name}Base64`)];
+  const text = textOf(fields, name);
+  // A name that is built for each record would have to be hashed for each lookup.
+  const bytes = base64Of(fields, name === 'key' ? 'keyBase64' : 'valueBase64');
   if (text === undefined || bytes === undefined) return text ?? bytes;
   throw new InputError(`Use either "${name}" or "${name}Base64", not both.`);
 }

@@ -24,9 +24,11 @@ async function read(input: string | Buffer, options: DumpOptions = {}, chunkByte
   const report = ({ place, message }: InputError): number =>
     problems.push(`${[place?.line, place?.column].filter((one) => one !== undefined).join(':')} ${message}`);
   try {
-    for await (const item of readDump(() => chunks, parser)) {
-      if (item instanceof InputError) report(item);
-      else records.push({ ...item, ...{ place: undefined } });
+    for await (const items of readDump(() => chunks, parser)) {
+      for (const item of items) {
+        if (item instanceof InputError) report(item);
+        else records.push({ ...item, ...{ place: undefined } });
+      }
     }
   } catch (error) {
     if (!(error instanceof InputError)) throw error;

@@ -71,8 +71,8 @@ function notDeployable(finding: string, remedy: string): InputError {
 /** Undefined if the first record is valid, or the input is a whole dump without records. */
 async function problemAsDump(file: InputFile): Promise<InputError | undefined> {
   try {
-    for await (const record of readDump(() => file.read(), new DumpParser({}))) {
-      return record instanceof InputError ? record : undefined;
+    for await (const records of readDump(() => file.read(), new DumpParser({}))) {
+      for (const record of records) return record instanceof InputError ? record : undefined;
     }
     return undefined;
   } catch (error) {

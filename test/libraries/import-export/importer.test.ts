@@ -1,0 +1,54 @@
+/** The writes of an import overlap, within limits and in the order of each key's records. */
+import { expect, it } from 'vitest';
+import type { Store } from '../../../src/client/connect.ts';
+import { writeDump } from '../../../src/libraries/import-export/importer.ts';
+
+/** Imports into a store whose writes end only when the test says so. */
+function startImport(keys: readonly string[], value = '') {
+  const writes: { key: string; resolve: () => void; reject: (error: Error) => void }[] = [];
+  const set = (key: Buffer) =>
+    new Promise((resolve, reject) => writes.push({ key: String(key), resolve: () => resolve({}), reject }));
+  const input = Buffer.from(keys.map((key) => `${JSON.stringify({ key, value })}\n`).join(''));
+  const options = { prefixes: [], spared: undefined };
+  const state = { isOver: false };
+  const done = writeDump(
+    () => [input],
+    { set } as unknown as Store,
+    options,
+    () => undefined,
+  );
+  void Promise.allSettled([done]).then(() => (state.isOver = true));
+  const started = (count: number) => expect.poll(() => writes.length, { interval: 1 }).toBe(count);
+  return { writes, done, state, started };
+}
+
+it.each([
+  [2000, ''],
+  [4, 'x'.repeat(1024 * 1024)],
+])('keeps %i writes in flight, and starts the next as soon as one ends', async (count, value) => {
+  const keys = Array.from({ length: count + 2 }, (_, n) => `k/${n}`);
+  const { writes, started } = startImport(keys, value);
+  await started(count);
+  writes[1]!.resolve();
+  await started(count + 1);
+});
+
+it('writes a key again only after its earlier record', async () => {
+  const { writes, started, done } = startImport(['k/a', 'k/b', 'k/a']);
+  await started(2);
+  writes[0]!.resolve();
+  await started(3);
+  for (const { resolve } of writes) resolve();
+  await done;
+});
+
+it.each([[['k/a', 'k/b', 'k/a']], [['k/a', 'k/b']]])('fails once its other writes have ended: %j', async (keys) => {
+  const { writes, started, done, state } = startImport(keys);
+  await started(2);
+  writes[0]!.reject(new Error('refused'));
+  await new Promise((resolve) => setImmediate(resolve));
+  expect(state.isOver).toBe(false);
+  writes[1]!.resolve();
+  await expect(done).rejects.toThrow('refused');
+  expect(writes).toHaveLength(2);
+});
