@@ -37,12 +37,11 @@ export class ExportWriter {
   }
 
   record({ key, value, contentType, ttlMs }: ExportRecord): string {
-    const text = line({
-      ...bytesField('key', typeof key === 'string' ? Buffer.from(key) : asBuffer(key)),
-      ...bytesField('value', asBuffer(value)),
-      contentType: contentType === 'application/octet-stream' ? undefined : contentType,
-      ttlMs,
-    });
+    // Building an object for `JSON.stringify` would take several times as long.
+    const isTyped = contentType !== undefined && contentType !== 'application/octet-stream';
+    const typeField = isTyped ? `,"contentType":${JSON.stringify(contentType)}` : '';
+    const ttlField = ttlMs === undefined ? '' : `,"ttlMs":${ttlMs}`;
+    const text = `{${bytesField('key', key)},${bytesField('value', value)}${typeField}${ttlField}}\n`;
     this.keys += 1;
     this.#isAscii &&= Buffer.byteLength(text) === text.length;
     return text;
@@ -54,10 +53,10 @@ export class ExportWriter {
 }
 
 /** Control characters other than tab and line ends mark binary data, which JSON would inflate sixfold. */
-function bytesField(name: string, bytes: Buffer): Record<string, string> {
-  const text = isUtf8(bytes) ? bytes.toString() : undefined;
-  if (text !== undefined && !/[^\P{Cc}\t\n\r]/u.test(text)) return { [name]: text };
-  return { [`${name}Base64`]: bytes.toString('base64') };
+function bytesField(name: string, data: string | Uint8Array): string {
+  const text = typeof data === 'string' ? data : isUtf8(data) ? asBuffer(data).toString() : undefined;
+  if (text !== undefined && !/[^\P{Cc}\t\n\r]/u.test(text)) return `"${name}":${JSON.stringify(text)}`;
+  return `"${name}Base64":"${Buffer.from(data).toString('base64')}"`;
 }
 
 function line(fields: object): string {

@@ -1,7 +1,7 @@
 /**
  * Reads the keys for an export as they were at one moment. There are two ways:
  *
- * - A validated scan takes the marks of the range, scans it, and then has the cluster check the marks. It delays no
+ * - A validated scan takes the mark of each page that it reads, and then has the cluster check the marks. It delays no
  *   write and reads only the range, but fails if a key in the range changes meanwhile.
  * - A cut is a backup, of which only the range is kept. It succeeds beside any writer, but pauses writes briefly, reads
  *   the whole cluster, and needs a token that may take backups.
@@ -11,6 +11,7 @@
 import { BackupError } from '../../api/backup/backup-error.ts';
 import { readBackup } from '../../api/backup/reader.ts';
 import { rangesMax } from '../../api/limits.ts';
+import { assert } from '../../base/assert.ts';
 import { sleep } from '../../base/real-timers.ts';
 import { FlotillaError, type Store } from '../../client/connect.ts';
 import { flexibleSize, verifiedByReader } from '../../client/library-hooks.ts';
@@ -53,23 +54,37 @@ const markPageKeys = 10_000;
 export async function readMoment(store: Store, prefixes: readonly string[], buffer: RecordBuffer): Promise<Moment> {
   const range = disjointInOrder(prefixes);
   const { mayScan, mayTakeCut } = await permissionsOf(store);
-  const fill = (): Promise<number> => fillBuffer(store, range, buffer);
-  if (!mayTakeCut) return toMoment(await scanMoment(store, range, fill));
+  const scanOnce = (): Promise<ValidatedScan<number>> => scanInto(store, range, buffer);
+  if (!mayTakeCut) return toMoment(await repeatScan(scanOnce));
   // A cut would read the whole cluster for what may be a few quiet keys.
   const scansFirst = mayScan && !range.includes('');
-  const scan = scansFirst ? await validatedScan(store, range, fill).then(toMoment, ignoreIfBarred) : undefined;
+  const scan = scansFirst ? await scanOnce().then(toMoment, ignoreIfBarred) : undefined;
   if (scan?.type === 'read') return scan;
   const cut = await readCut(store, range, buffer).catch(ignoreIfBarred);
-  if (cut === undefined) return toMoment(await scanMoment(store, range, fill));
+  if (cut === undefined) return toMoment(await repeatScan(scanOnce));
   return { type: 'read', leasedKeys: cut.leasedKeys === 0 || range.includes('') ? cut.leasedKeys : scan?.leasedKeys };
 }
 
-/** Returns the number of leased keys, which it omits. */
-async function fillBuffer(store: Store, range: readonly string[], buffer: RecordBuffer): Promise<number> {
+/**
+ * The result is the number of leased keys, which it omits.
+ *
+ * Safety: the pages cover the range, and the marks are checked after the last page has been read. If all hold, each page
+ * was unchanged from its read to its check, and so all of them were current at the instant before the first check.
+ */
+async function scanInto(store: Store, range: readonly string[], buffer: RecordBuffer): Promise<ValidatedScan<number>> {
   await buffer.clear();
   let leasedKeys = 0;
-  for await (const record of exportRecords(store, range, () => (leasedKeys += 1))) await buffer.add(record);
-  return leasedKeys;
+  const marks: string[] = [];
+  const records = exportRecords(
+    store,
+    range,
+    () => (leasedKeys += 1),
+    (mark) => marks.push(mark),
+  );
+  for await (const record of records) await buffer.add(record);
+  // Even an empty page has a mark. A check of none would succeed whatever has changed.
+  assert(marks.length >= range.length, 'every prefix has a mark');
+  return { type: await checkMarks(store, marks), result: leasedKeys };
 }
 
 function toMoment({ type, result }: ValidatedScan<number>): Moment {
@@ -94,15 +109,6 @@ function ignoreIfBarred(error: unknown): undefined {
   throw error;
 }
 
-/** Repeats a validated scan until the prefixes in `range` stay unchanged while `read` reads them, or gives up. */
-function scanMoment<Result>(
-  store: Store,
-  range: readonly string[],
-  read: () => Promise<Result>,
-): Promise<ValidatedScan<Result>> {
-  return repeatScan(() => validatedScan(store, range, read));
-}
-
 /** Repeats `attempt` until it shows one moment, or gives up. */
 export async function repeatScan<Result>(
   attempt: () => Promise<ValidatedScan<Result>>,
@@ -116,6 +122,8 @@ export async function repeatScan<Result>(
 }
 
 /**
+ * For a `read` that takes no marks itself.
+ *
  * Safety: every mark is taken before the first value is read, and checked after the last. If all hold, no part of the
  * range changed between those two instants, even though the marks are checked in several requests.
  */
@@ -169,6 +177,7 @@ export async function checkMarks(store: Store, marks: readonly string[]): Promis
 /** A cut is lost with any node that holds a part of it, and when an embedded store moves to another process. */
 async function readCut(store: Store, range: readonly string[], buffer: RecordBuffer): Promise<{ leasedKeys: number }> {
   const prefixes = range.map((prefix) => Buffer.from(prefix));
+  const takesAll = range.includes('');
   for (let cuts = 1; ; cuts += 1) {
     await buffer.clear();
     try {
@@ -176,7 +185,7 @@ async function readCut(store: Store, range: readonly string[], buffer: RecordBuf
       return await readBackup(store.backup({ credentials: false, confirm: true, ...verifiedByReader }), {
         onRecords: async (records) => {
           for (const { key, value, contentType, ttlMs } of records) {
-            if (!prefixes.some((prefix) => prefix.equals(key.subarray(0, prefix.length)))) continue;
+            if (!takesAll && !prefixes.some((prefix) => prefix.equals(key.subarray(0, prefix.length)))) continue;
             await buffer.add({ key, value, contentType: contentType || undefined, ttlMs: ttlMs || undefined });
           }
         },
