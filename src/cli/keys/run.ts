@@ -8,6 +8,7 @@ import type { IncrementOptions, SetOptions } from '../../client/options.ts';
 import { exitCodes, line, print, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { escapeField } from '../terminal/escape.ts';
 import { flexibleSize } from '../../client/library-hooks.ts';
+import { BlockPrinter } from './block-printer.ts';
 import { refusePattern, type LiteralFlags } from './pattern.ts';
 import { readValue, type ValueFlags } from './put-value.ts';
 
@@ -30,6 +31,8 @@ export interface ScanFlags extends ClientFlags, LiteralFlags {
   readonly consistency?: 'linearizable' | 'snapshot';
   readonly marks?: boolean;
 }
+
+type ListedItem = ScanKey | ScanEntry | ScanFolder;
 
 const markedPageSize = 1000;
 
@@ -93,10 +96,26 @@ export async function runScan(prefix: string | undefined, flags: ScanFlags): Pro
       consistency,
     });
     if (flags.marks === true) return printMarked(store, { ...options, keysOnly: !wanted }, flags);
-    for await (const entry of store.scan({ ...options, keysOnly: !wanted })) {
-      if (!(await print(scanLine(entry, flags)))) return;
-    }
+    await printEntries(store.scan({ ...options, keysOnly: !wanted }), flags);
   });
+}
+
+/** Returns false if the reader has gone. The entries before a failure are printed too. */
+async function printEntries(
+  entries: AsyncIterable<ListedItem> | Iterable<ListedItem>,
+  flags: ScanFlags,
+): Promise<boolean> {
+  const output = new BlockPrinter(print);
+  try {
+    for await (const entry of entries) {
+      output.add(scanLine(entry, flags));
+      if (output.mustWait && !(await output.flush())) return false;
+    }
+  } catch (error) {
+    await output.flush();
+    throw error;
+  }
+  return output.flush();
 }
 
 /** Lists page by page, and ends with the marks of all pages. */
@@ -115,7 +134,7 @@ async function printMarked(
     if (ranges.length > rangesMax) {
       throw invalidArgument(`The listing needs more than the ${rangesMax} marks that a transaction takes. Narrow it.`);
     }
-    for (const entry of page.entries) if (!(await print(scanLine(entry, flags)))) return;
+    if (!(await printEntries(page.entries, flags))) return;
     left -= page.entries.length;
     cursor = page.cursor;
   } while (cursor !== undefined && left > 0);
@@ -144,12 +163,17 @@ export function notFound(key: string): void {
   process.exitCode = exitCodes.notFound;
 }
 
-function scanLine(entry: ScanKey | ScanEntry | ScanFolder, { json, values }: ScanFlags): string | Uint8Array {
+function scanLine(entry: ListedItem, { json, values }: ScanFlags): string | Uint8Array {
   if (json === true) {
     if ('folder' in entry) return line(bytesInJson('prefix', Buffer.from(entry.key)));
     const { revision, etag, expiresAt } = entry;
     const value = 'value' in entry ? bytesInJson('value', entry.value) : {};
     return line({ ...keyInJson(entry.key), ...value, revision, etag, expiresAt });
+  }
+  // Most lines need neither escaping nor a buffer of their own.
+  if (typeof entry.key === 'string' && !process.stdout.isTTY) {
+    if (values !== true || !('value' in entry)) return `${entry.key}\n`;
+    if (isUtf8(entry.value)) return `${entry.key}\t${entry.text()}\n`;
   }
   const field = (data: Key): Buffer => Buffer.from(process.stdout.isTTY ? escapeField(data) : data);
   const value = values === true && 'value' in entry ? [Buffer.from('\t'), field(entry.value)] : [];
