@@ -223,7 +223,11 @@ const partitioning = object(
   { count, target: count, auto: flag, splits: list(split) },
   {
     blockedBy: { ...text, description: 'Why a split that is due has not begun.' },
-    notice: { ...text, description: 'Describes a split that is postponed on purpose.' },
+    notice: {
+      ...text,
+      description:
+        'Describes a split that is postponed on purpose, or says why `auto` does not split although the cluster has more nodes than replicas.',
+    },
     abandoned: { ...list(abandonedSplit), description: 'The splits that were abandoned in the last hour, if any.' },
   },
 );
@@ -237,7 +241,7 @@ const setPartitions = object(
       maximum: partitionsMax,
       description: 'Splits the widest ranges until there are this many partitions.',
     },
-    auto: { ...flag, description: 'Whether the cluster splits by itself as it gains nodes or data.' },
+    auto: { ...flag, description: 'Whether the cluster splits by itself as its data or its load grows.' },
   },
 );
 

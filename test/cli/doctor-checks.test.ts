@@ -191,6 +191,13 @@ it('advises a split when a single partition fills a core', () => {
   ]);
 });
 
+it('advises no split that auto is about to make for a fourth node', () => {
+  const { status, history } = together(fullMinute).all!;
+  const nodes = [...status!.nodes, { ...status!.nodes[0]!, nodeId: 'n4' }];
+  const all = { status: { ...status!, nodes }, history, partitioning: { count: 2, target: 2, auto: true, splits: [] } };
+  expect(problems({ all }).filter((problem) => problem.startsWith('warn partitions'))).toEqual([]);
+});
+
 const split = { partition: 1, child: 3, step: 'copy', progress: 0, since: new Date(nowMs) } as const;
 
 it('names each blocked split, and advises cancelling it while that is possible', () => {

@@ -82,6 +82,11 @@ it.each(['status', 'ops', 'partition auto on --wait'])('"%s" shows a postponed s
   expect(stdout).toContain('partitions: 1, auto on\nnote: the cluster splits at noon\n');
 });
 
+it('status --json says why no split happens', async () => {
+  const { stdout } = await flotilla('status --json', reporting({ auto: true, notice: 'no split is needed' }));
+  expect(JSON.parse(stdout)).toMatchObject({ partitioning: { count: 1, auto: true, notice: 'no split is needed' } });
+});
+
 it('status shows a running split', async () => {
   expect((await flotilla('status', reporting(copying))).stdout).toMatch(/ 1 partition\n.*\nsplitting .*copy +50%/s);
 });

@@ -163,7 +163,7 @@ function addPartitionCount(partition: Command): void {
 
 function addPartitionAuto(partition: Command): void {
   splitCommand(partition, 'auto')
-    .description('show or set whether the cluster splits by itself as it gains nodes or data')
+    .description('show or set whether the cluster splits by itself as its data or its load grows')
     .addArgument(new Argument('[state]').choices(['on', 'off']))
     .action(async (state: string | undefined, flags: SplitFlags) => {
       const { runPartitioning } = await import('./split-run.ts');

@@ -39,13 +39,13 @@ export function partitioningLines(partitioning: Partitioning): string[] {
   return [...summaryLines(partitioning), ...splitLines(splits), ...oneScreen(ended)];
 }
 
-/** For `ops`. No lines unless a split is running, due, postponed or recently abandoned. */
+/** For `ops`. No lines unless `status` has some, or a split was recently abandoned. */
 export function growthLines(partitioning: Partitioning): string[] {
   if (isIdle(partitioning) && partitioning.abandoned === undefined) return [];
   return ['', ...partitioningLines(partitioning)];
 }
 
-/** For `status`. No lines unless a split is running, due or postponed. */
+/** For `status`. No lines unless a split is running, due or postponed, or `auto` says why it starts none. */
 export function growthSummary(partitioning: Partitioning | undefined): string[] {
   if (partitioning === undefined || isIdle(partitioning)) return [];
   return [...summaryLines(partitioning), ...splitLines(partitioning.splits)];

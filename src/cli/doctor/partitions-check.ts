@@ -1,5 +1,5 @@
 /** Whether splits are stuck, and whether a busy core could share its work if there were more partitions. */
-import { partitionsPerNode } from '../../topology/node-sizing.ts';
+import { autoCountFor, partitionsPerNode } from '../../topology/node-sizing.ts';
 import { abandonedForDisk } from '../../api/texts/split-delays.ts';
 import type { Partitioning } from '../../client/connect.ts';
 import { FlotillaError } from '../../client/flotilla-error.ts';
@@ -50,6 +50,8 @@ function splitAdvice({ status, stats, history }: Observation, nodeId: string, is
   const isHeldTogether = isAuto && led.length === status.partitions.length;
   if (utilization === undefined || utilization < utilizationMax || nodes < 2) return undefined;
   if (led.length !== 1 && !isHeldTogether) return undefined;
+  // The cluster is about to split by itself, as its notice says.
+  if (isAuto && status.partitions.length < autoCountFor({ nodes, factor: status.replication.target })) return undefined;
   const count = partitionsPerNode * nodes;
   const isTogether = !(stats instanceof FlotillaError) && stats.some(({ leaders }) => leaders === 'together');
   const steps = [

@@ -55,7 +55,7 @@ export interface PlannedSplit {
 export interface PartitioningChange {
   /** Splits the widest ranges until there are this many partitions, up to 4,096. */
   readonly count?: number | undefined;
-  /** Whether the cluster splits by itself as it gains nodes or data. */
+  /** Whether the cluster splits by itself as its data or its load grows. */
   readonly auto?: boolean | undefined;
 }
 
@@ -67,7 +67,7 @@ export interface Partitioning {
   readonly auto: boolean;
   /** A human-readable reason, if a split is due and has not begun. */
   readonly blockedBy?: string;
-  /** Describes a split that is postponed on purpose. */
+  /** Describes a split that is postponed on purpose, or says why `auto` does not split for additional nodes. */
   readonly notice?: string;
   readonly splits: readonly Split[];
   /** The splits that were abandoned in the last hour. Absent if there are none. */

@@ -211,7 +211,7 @@ const partitioningStatusSchema = v.object({
   auto: v.boolean(),
   /** Why a split that is due has not begun. */
   blockedBy: field.orUndefined(v.string()),
-  /** Describes a split that is postponed on purpose. It is not a fault. */
+  /** Describes a split that is postponed on purpose, or says why more nodes cause none. It is not a fault. */
   notice: field.orUndefined(v.string()),
   splits: v.array(splitOperationSchema),
   /** Those of the last hour. Undefined if there are none. */

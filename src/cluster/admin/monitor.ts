@@ -13,7 +13,7 @@ import { joinStateRpc } from '../features/join-state.ts';
 import type { EventLog } from './event-log.ts';
 import { eventsRpc, mergeEvents, onLocalClock, type ClusterEvent } from './events.ts';
 import type { HistoryBuffer } from './history-buffer.ts';
-import { historyRpc, mergeHistories, type ClusterHistory } from './history.ts';
+import { historyRpc, mergeHistories, type ClusterHistory, type NodeHistory } from './history.ts';
 import { statsRpc, type NodeMeasurements, type NodeStats } from './node-stats.ts';
 import type { SpaceFigures } from './space-figures.ts';
 
@@ -51,21 +51,25 @@ export class ClusterMonitor {
   }
 
   async history(lastMs: number): Promise<ClusterHistory> {
-    const { nodeId, map, transport, clock, statusTimeoutMs, samples } = this.#ports;
+    const { map, clock } = this.#ports;
     const nowMs = clock.wallMs();
     // The oldest interval may start up to two intervals earlier, because both ends of the period are rounded.
-    const request = { lastMs: lastMs + 2 * historyLimits.intervalMs };
+    const spanMs = lastMs + 2 * historyLimits.intervalMs;
     const reports = memberNodes(map).map(async ({ nodeId: id }) => {
-      const history =
-        id === nodeId
-          ? samples?.recent(request.lastMs)
-          : await tryCall(transport, id, historyRpc, request, statusTimeoutMs);
-      return { id, history: history ?? undefined, receivedAtMs: clock.wallMs() };
+      const history = await this.historyOf(id, spanMs);
+      return { id, history, receivedAtMs: clock.wallMs() };
     });
     const merged = mergeHistories(await Promise.all(reports), nowMs, lastMs);
     // The child of an abandoned split had load, and no longer exists.
     const partitions = merged.partitions.filter(({ id }) => map.partition(id as PartitionId) !== undefined);
     return { ...merged, partitions };
+  }
+
+  /** Undefined if the node does not respond, or measures nothing. */
+  async historyOf(id: NodeId, lastMs: number): Promise<NodeHistory | undefined> {
+    const { nodeId, transport, statusTimeoutMs, samples } = this.#ports;
+    if (id === nodeId) return samples?.recent(lastMs);
+    return (await tryCall(transport, id, historyRpc, { lastMs }, statusTimeoutMs)) ?? undefined;
   }
 
   async events(limit: number): Promise<readonly ClusterEvent[]> {

@@ -92,6 +92,7 @@ export class RequestedChanges {
   async #add(given: NodeAddition, { dryRun, deadlineAt }: ChangeOptions): Promise<ClusterChangeOutcome> {
     const { map, joins, partitioning, view } = this.#ports;
     const node = { ...given, labels: labelsAtJoin(given, map.node(given.nodeId)) };
+    const splitRisks = await partitioning.risksOfJoining(view.current(), node.nodeId);
     const found = await joins.check(node, deadlineAt);
     if ('refused' in found) {
       const { refused: detail, mayPass } = found;
@@ -105,11 +106,7 @@ export class RequestedChanges {
     const moves = describePlan({ ...cluster, disks, replicationFactor }, { balance: true, joining });
     const plan = {
       ...moves,
-      risks: [
-        ...singleCopyRisks(view.current(), node.nodeId),
-        ...moves.risks,
-        ...partitioning.risksOfJoining(view.current(), node.nodeId),
-      ],
+      risks: [...singleCopyRisks(view.current(), node.nodeId), ...moves.risks, ...splitRisks],
     };
     if (dryRun) return { type: 'accepted', plan };
     const begun = await joins.begin(node, found, deadlineAt);
@@ -119,11 +116,11 @@ export class RequestedChanges {
   /** Only records the target. The planner and the moves do the rest, starting with the metadata group. */
   async #setReplicas(factor: number, { dryRun, deadlineAt }: ChangeOptions): Promise<ClusterChangeOutcome> {
     const { state, writer, logger, partitioning, view } = this.#ports;
+    const splitRisks = await partitioning.risksOf({ ...view.current(), replicationFactor: factor });
     const cluster = view.current();
     const refused = refusalToSetFactor(cluster, factor);
     if (refused !== undefined) return { type: 'refused', detail: refused };
     const moves = withSurvival({ ...cluster, replicationFactor: factor }, planForFactor(cluster, factor));
-    const splitRisks = partitioning.risksOf({ ...cluster, replicationFactor: factor });
     const plan = { ...moves, risks: [...moves.risks, ...splitRisks] };
     if (dryRun) return { type: 'accepted', plan };
     // An unchanged factor is written too, so that an earlier change with an unknown outcome cannot take effect later.

@@ -16,7 +16,7 @@ export interface ControllerPorts
     Omit<JoinsPorts, 'limits'>,
     Omit<MovesPorts, 'limits' | 'confirm' | 'isUp' | 'map'>,
     Pick<TeamsGoalPorts, 'hasBootstrapped'>,
-    Pick<PartitioningPorts, 'largeTags' | 'splitDelay' | 'spaceOf'> {
+    Pick<PartitioningPorts, 'largeTags' | 'historyOf' | 'splitDelay' | 'spaceOf'> {
   readonly transport: JoinsPorts['transport'] & Pick<Transport, 'linked'>;
   readonly config: Pick<Config, 'placement' | 'raft' | 'storage'>;
   readonly splitHost: SplitsPorts['splitHost'];

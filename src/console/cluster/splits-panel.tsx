@@ -16,7 +16,7 @@ interface SplitsPanelProps {
 const steps: Readonly<Record<string, string>> = { copy: 'copying keys', prune: 'deleting the old copies' };
 const abandonedShownMax = 5;
 
-/** Whether a split is running, due or postponed. */
+/** Whether a split is running, due or postponed, or `auto` says why it starts none. */
 export function isSplitting({ count, target, splits, blockedBy, notice }: Partitioning): boolean {
   return splits.length > 0 || target > count || blockedBy !== undefined || notice !== undefined;
 }

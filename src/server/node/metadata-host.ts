@@ -17,6 +17,7 @@ import { Controller } from '../../cluster/controller/controller.ts';
 import { LargeTags } from '../../cluster/controller/splits/large-tags.ts';
 import type { LeaderFitness } from '../../cluster/fitness/leader-fitness.ts';
 import { LeaderReturn } from '../../cluster/controller/leaders/leader-return.ts';
+import type { DemandPorts } from '../../cluster/controller/splits/auto-demand.ts';
 import type { SplitDelay } from '../../cluster/controller/splits/partitioning.ts';
 import { mayReturn, metadataPartition } from '../../cluster/map/records.ts';
 import { Revocations } from '../../cluster/controller/members/revocations.ts';
@@ -50,6 +51,7 @@ export interface MetadataHostOptions {
   readonly transfers: LeaderTransfers;
   readonly fitness: LeaderFitness;
   readonly reports: () => Promise<StatusReports>;
+  readonly historyOf: DemandPorts['historyOf'];
   /** Postpones the copies of splits. Only an embedded store has one. */
   readonly splitDelay?: SplitDelay | undefined;
   readonly identity: IdentityStore;

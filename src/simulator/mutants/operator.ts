@@ -7,7 +7,7 @@ export const operatorMutants = {
     edits: [
       {
         file: 'cluster/controller/splits/partitioning',
-        find: 'if (options.dryRun) return withSplits(planned);',
+        find: 'if (options.dryRun) return withSplits(planned, risks);',
         replace: '',
       },
     ],

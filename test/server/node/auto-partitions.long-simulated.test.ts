@@ -1,28 +1,83 @@
 /** `auto` makes no split, which is final, for a reason that passes. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { Splits } from '../../../src/cluster/controller/splits/splits.ts';
 import { keyHash } from '../../../src/core/kv/key-hash.ts';
-import type { NodeId } from '../../../src/core/ports/ids.ts';
+import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import {
   addNode,
   change,
+  leaders,
   magnifySizes,
   minuteMs,
   restartController,
+  startLarge,
+  startWithLoad,
   status,
   storeKilobytes,
   untilCount,
 } from './partitioning-world.ts';
 import { numbered, SplitWorld } from './split-world.ts';
 import { Client } from './transaction-world.ts';
+import { p1 } from './world.ts';
 
 const drain = (world: SplitWorld, name: string) => change(world, { type: 'remove_node', nodeId: name as NodeId });
 const announces = (text: string) => ({
   plan: { risks: expect.arrayContaining([expect.stringContaining(text)]) as unknown },
 });
 
-describe('the number of nodes', () => {
-  test('nodes that are replaced in turn cause no split, although one is surplus for over ten minutes', async () => {
+const saying = (pattern: RegExp) => expect.stringMatching(pattern) as unknown;
+/** The controller measures the size and the load this often. */
+const checkMs = 11_000;
+
+describe('a small store with more nodes', () => {
+  test('is not split, even by "auto on", and says why', async () => {
     const world = await SplitWorld.start({ partitions: 'auto' });
+    await world.fill(numbered('k/', 800));
+    expect(await addNode(world, 'n4')).not.toMatchObject(announces('partitions'));
+    await world.nodes.run(11 * minuteMs);
+    const notice = saying(/^no split is needed: .* 16 partitions .* 1024 MiB \(now 0 MiB\).* 80% busy .*count 16"$/);
+    expect(await status(world)).toMatchObject({ count: 1, target: 1, notice, blockedBy: undefined });
+    await addNode(world, 'n5');
+    expect(await change(world, { type: 'set_partitions', auto: true })).toMatchObject({ plan: { splits: [] } });
+    await world.nodes.run(checkMs);
+    expect(await status(world)).toMatchObject({ count: 1, target: 1, notice: saying(/^no split .* 20 partitions/) });
+  });
+
+  test('spreads over them once its leader has been saturated for minutes', async () => {
+    const { world, load, run } = await startWithLoad({});
+    load.utilization = 1;
+    for (const name of ['n4', 'n5']) await addNode(world, name);
+    await run(3 * minuteMs);
+    expect(await status(world)).toMatchObject({ target: 1, notice: saying(/\(now [56]\d%\)/) });
+    await run(1.5 * minuteMs);
+    load.utilization = 0;
+    await untilCount(world, 20);
+    await world.nodes.until(() => leaders(world).size === 5, 2 * minuteMs);
+  });
+
+  test.each([{ type: 'cancel_splits' }, { type: 'set_partitions', auto: false }] as const)(
+    'needs a new reason after %j',
+    async (stop) => {
+      const { world, load, run } = await startWithLoad({ nodes: 5, replicationFactor: 3 });
+      load.utilization = 1;
+      // The splits cannot begin, so the count stays adopted.
+      const begin = vi.spyOn(Splits.prototype, 'blockReason').mockReturnValue('held');
+      onTestFinished(() => begin.mockRestore());
+      await run(5 * minuteMs);
+      expect(await status(world)).toMatchObject({ count: 1, target: 20 });
+      await change(world, stop);
+      load.utilization = 0;
+      await run(2 * minuteMs);
+      await change(world, { type: 'set_partitions', auto: true });
+      await run(checkMs);
+      expect(await status(world)).toMatchObject({ count: 1, target: 1 });
+    },
+  );
+});
+
+describe('a large store with more nodes', () => {
+  test('nodes that are replaced in turn cause no split, although one is surplus for over ten minutes', async () => {
+    const world = await startLarge();
     await addNode(world, 'n4');
     world.client = new Client(world.nodes, 'n4');
     await world.nodes.run(6 * minuteMs);
@@ -34,10 +89,10 @@ describe('the number of nodes', () => {
   });
 
   test('one more node counts after ten minutes, and a new controller continues the splits', async () => {
-    const world = await SplitWorld.start({ partitions: 'auto' });
-    expect(await addNode(world, 'n4')).toMatchObject(announces('16 partitions in 10 minutes'));
+    const world = await startLarge();
+    expect(await addNode(world, 'n4')).toMatchObject(announces('MiB, so the cluster splits into 16 partitions in 10'));
     await world.nodes.run(8 * minuteMs);
-    const notice = expect.stringMatching(/in 2 minutes.*cannot be merged.*auto off.*auto on/) as unknown;
+    const notice = saying(/in 2 minutes.*cannot be merged.*auto off.*partition count 16/);
     expect(await status(world)).toMatchObject({ target: 1, notice, blockedBy: undefined });
     expect(await world.nodes.untilEvent(() => world.nodes.world.splits!.count > 0, 3 * minuteMs)).toBe(true);
     await restartController(world);
@@ -45,81 +100,76 @@ describe('the number of nodes', () => {
   });
 
   test('two more nodes count at once, and a later replacement does not', async () => {
-    const world = await SplitWorld.start({ partitions: 'auto' });
+    const world = await startLarge();
     await addNode(world, 'n4');
     expect(await addNode(world, 'n5')).toMatchObject(announces('20 partitions now'));
+    await world.nodes.run(checkMs);
     expect(await status(world)).toMatchObject({ target: 20 });
     expect(await addNode(world, 'n6')).toMatchObject(announces('24 partitions in 10 minutes'));
     expect(await status(world)).toMatchObject({ target: 20 });
   });
 
-  test('the initial members count at once', async () => {
-    const world = await SplitWorld.start({ partitions: 'auto', nodes: 4, replicationFactor: 3 });
-    expect(await status(world)).toMatchObject({ target: 16 });
+  test('the bytes of one large tag do not count', async () => {
+    magnifySizes(100_000);
+    const world = await SplitWorld.start({ partitions: 'auto', nodes: 5, replicationFactor: 3 });
+    await storeKilobytes(world, numbered('{tag}/', 20));
+    await world.nodes.run(3 * checkMs);
+    expect(await status(world)).toMatchObject({ target: 1, notice: saying(/now 0 MiB apart from one large tag/) });
   });
 
   test('a lower replication factor leaves time to drain the surplus nodes', async () => {
-    const world = await SplitWorld.start({ partitions: 'auto', nodes: 5 });
+    const world = await startLarge({ nodes: 5 });
     const outcome = await change(world, { type: 'set_replicas', factor: 3 });
-    await world.nodes.run(20_000);
+    await world.nodes.run(2 * checkMs);
     expect(await status(world)).toMatchObject({ count: 1, target: 1 });
     expect(outcome).toMatchObject(announces('20 partitions in 10 minutes'));
   });
 
   test('a lost node that returns after its replacement causes no split at once', async () => {
-    const world = await SplitWorld.start({ partitions: 'auto' });
+    const world = await startLarge();
     const lost = world.nodes.all.find((node) => node !== world.client.node)!;
     lost.kill();
     await world.nodes.run(3000);
     await addNode(world, 'n4');
     await world.nodes.run(11 * minuteMs);
     lost.start();
-    await world.nodes.run(20_000);
+    await world.nodes.run(3 * checkMs);
     expect(await status(world)).toMatchObject({ count: 1, target: 1 });
   });
 });
 
-describe('"auto on" while a member is unreachable', () => {
-  async function switchOnWithoutFourthNode() {
+describe('a member that becomes unreachable during the splits', () => {
+  async function stopSpareNode() {
     const settings = { placement: { replaceDownAfterMs: minuteMs } };
-    const world = await SplitWorld.start({ partitions: 'auto', settings });
-    await addNode(world, 'n4');
-    await untilCount(world, 1);
-    const fourth = world.nodes.all.at(-1)!;
-    fourth.kill();
+    const world = await startLarge({ nodes: 5, replicationFactor: 3, settings });
+    const held = vi.spyOn(Splits.prototype, 'blockReason').mockReturnValue('held');
+    onTestFinished(() => held.mockRestore());
+    await world.nodes.run(3 * checkMs);
+    const spares = world.nodes.all.filter((node) => node.replica(p1) === undefined);
+    const spare = spares.find((node) => node.replica(0 as PartitionId)?.leads !== true)!;
+    spare.kill();
     await world.nodes.run(5000);
-    return { world, fourth, outcome: await change(world, { type: 'set_partitions', auto: true }) };
+    held.mockRestore();
+    await untilCount(world, 16);
+    return { world, spare };
   }
 
-  // Every node is briefly unreachable after it joins, which is when a script makes this request.
-  test('counts the member, and splits once it is back', async () => {
-    const { world, fourth, outcome } = await switchOnWithoutFourthNode();
-    expect(outcome).toMatchObject({ plan: { splits: { length: 15 } } });
-    await world.nodes.run(10_000);
-    expect(await status(world)).toMatchObject({ count: 1, target: 16, splits: [], blockedBy: 'n4 is not up' });
-    fourth.start();
-    await untilCount(world, 16);
+  // "--wait" takes a lower target for a cancel.
+  test('keeps the target, and its share of the splits waits until it is back', async () => {
+    const { world, spare } = await stopSpareNode();
+    expect(await status(world)).toMatchObject({ target: 20, blockedBy: `${spare.nodeId} is not up` });
+    spare.start();
+    await untilCount(world, 20);
   });
 
-  test('stops counting the member once it is lost, so that a replacement causes no split', async () => {
-    const { world } = await switchOnWithoutFourthNode();
+  test('stops counting once it is lost, so that its replacement causes no split at once', async () => {
+    const { world } = await stopSpareNode();
     await world.nodes.run(2 * minuteMs);
-    expect(await status(world)).toMatchObject({ count: 1, target: 1, blockedBy: undefined });
-    await addNode(world, 'n5');
-    await world.nodes.run(20_000);
-    expect(await status(world)).toMatchObject({ count: 1, target: 1, splits: [] });
+    expect(await status(world)).toMatchObject({ count: 16, target: 16, blockedBy: undefined });
+    await addNode(world, 'n6');
+    await world.nodes.run(3 * checkMs);
+    expect(await status(world)).toMatchObject({ count: 16, target: 16, splits: [] });
   });
-});
-
-// "--wait" takes a lower target for a cancel.
-test('the target stays while a member restarts during the splits', async () => {
-  const world = await SplitWorld.start({ partitions: 'auto' });
-  await addNode(world, 'n4');
-  await untilCount(world, 1);
-  await change(world, { type: 'set_partitions', auto: true });
-  world.nodes.all.at(-1)!.kill();
-  await world.nodes.run(5000);
-  expect(await status(world)).toMatchObject({ target: 16 });
 });
 
 describe('the size of a partition', () => {

@@ -5,8 +5,9 @@ import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import { SnapshotHost } from '../../../src/cluster/snapshot/snapshot-host.ts';
 import { HostedReplicas } from '../../../src/cluster/host/hosted-replicas.ts';
 import { put } from '../../core/kv/partition.ts';
-import type { SplitWorld } from './split-world.ts';
+import { numbered, SplitWorld } from './split-world.ts';
 import { Client } from './transaction-world.ts';
+import { p1, type NodesOptions } from './world.ts';
 
 export const minuteMs = 60_000;
 
@@ -53,6 +54,43 @@ export async function addNode(world: SplitWorld, name: string) {
 export async function restartController(world: SplitWorld): Promise<void> {
   await world.nodes.restart(world.nodes.all.find((node) => node.replica(0 as PartitionId)?.leads)!.nodeId);
   world.client = new Client(world.nodes);
+}
+
+/**
+ * Gives the nodes an event loop, which simulated ones lack. That of the first partition's leader is busy for the share
+ * `utilization` of the time. During `run`, a client writes every five seconds.
+ */
+export async function startWithLoad(options: NodesOptions) {
+  const load = { utilization: 0 };
+  const none = { bounds: [], counts: [] };
+  const idle = { operations: 0, errors: 0, requestSeconds: none, fsyncSeconds: none, memoryBytes: 1 };
+  const startHooks: NodesOptions['startHooks'] = (node) => ({
+    parts({ clock }) {
+      let atMs = clock.monotonicMs();
+      let eventLoopBusyMs = 0;
+      const activity = () => {
+        if (node.replica(p1)?.leads === true) eventLoopBusyMs += load.utilization * (clock.monotonicMs() - atMs);
+        atMs = clock.monotonicMs();
+        return { ...idle, eventLoopBusyMs };
+      };
+      return { activity };
+    },
+  });
+  const world = await SplitWorld.start({ partitions: 'auto', ...options, startHooks });
+  const run = async (ms: number): Promise<void> => {
+    for (const endMs = world.nodes.now() + ms; world.nodes.now() < endMs; await world.nodes.run(5000)) {
+      await world.batch([put('load', 'v')]);
+    }
+  };
+  return { world, load, run };
+}
+
+/** Starts an `auto` cluster whose store looks like 2.5 GiB: enough for nine nodes, but too small for a split by size. */
+export async function startLarge(options: NodesOptions = {}): Promise<SplitWorld> {
+  magnifySizes(100_000);
+  const world = await SplitWorld.start({ partitions: 'auto', ...options });
+  await storeKilobytes(world, numbered('k/', 26));
+  return world;
 }
 
 /** Stores about 1 kB under each key. */

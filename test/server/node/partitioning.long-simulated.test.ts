@@ -3,7 +3,17 @@ import { expect, test } from 'vitest';
 import { defaults } from '../../../src/config/config.ts';
 import { withAutoLimits } from '../../../src/cluster/host/auto-limits.ts';
 import { put } from '../../core/kv/partition.ts';
-import { change, join, leaders, magnifySizes, restartController, status, untilCount } from './partitioning-world.ts';
+import {
+  addNode,
+  change,
+  join,
+  leaders,
+  magnifySizes,
+  restartController,
+  startLarge,
+  status,
+  untilCount,
+} from './partitioning-world.ts';
 import { numbered, SplitWorld } from './split-world.ts';
 
 const keys = numbered('k/', 100);
@@ -39,10 +49,10 @@ test('a lower count is refused, and a count waits for a node that is down', asyn
   await untilCount(world, 3);
 });
 
-test('auto keeps one partition on three nodes, and splits to four per node beyond them', async () => {
+test('auto keeps one partition while a store grows to three nodes', async () => {
   const world = await SplitWorld.start({ nodes: 1, partitions: 'auto' });
   await world.fill(keys);
-  for (const name of ['n2', 'n3', 'n4']) world.nodes.addMachine(name).start();
+  for (const name of ['n2', 'n3']) world.nodes.addMachine(name).start();
   expect(await join(world, 'n2')).toMatchObject({
     plan: { risks: [expect.stringMatching(/n2 .* only copy.*Add a third node, then run: flotilla replicas 3$/)] },
   });
@@ -55,26 +65,20 @@ test('auto keeps one partition on three nodes, and splits to four per node beyon
   await change(world, { type: 'set_replicas', factor: 3 });
   await untilCount(world, 1);
   expect(await status(world)).toMatchObject({ target: 1, auto: true });
-  expect(await join(world, 'n4')).toMatchObject({
-    plan: { risks: [expect.stringContaining('splits into 16 partitions')] },
-  });
-  await change(world, { type: 'set_partitions', auto: true });
-  await untilCount(world, 16);
-  await world.nodes.until(() => leaders(world).size === 4, 60_000);
   expect(await world.scan()).toEqual(keys);
 });
 
 test('auto can be switched off and on', async () => {
-  const world = await SplitWorld.start({ partitions: 'auto' });
+  const world = await startLarge();
   await change(world, { type: 'set_partitions', auto: false });
-  world.nodes.addMachine('n4').start();
-  await join(world, 'n4');
-  await world.nodes.run(5000);
-  expect(await status(world)).toMatchObject({ count: 1, target: 1, auto: false });
+  for (const name of ['n4', 'n5']) await addNode(world, name);
+  await world.nodes.run(25_000);
+  expect(await status(world)).toMatchObject({ count: 1, target: 1, auto: false, notice: undefined });
   expect(await change(world, { type: 'set_partitions', auto: true })).toMatchObject({
-    plan: { splits: { length: 15 } },
+    plan: { risks: [expect.stringContaining('splits into 20 partitions now')] },
   });
-  expect(await status(world)).toMatchObject({ target: 16, auto: true });
+  await world.nodes.run(15_000);
+  expect(await status(world)).toMatchObject({ target: 20, auto: true });
 });
 
 test('auto splits a partition that is too large, keeps the leaders together, and leaves one large tag alone', async () => {

@@ -43,6 +43,8 @@ export interface NodesOptions {
   readonly splits?: boolean;
   /** Nodes that start with a later build, and its feature level. */
   readonly supportedLevels?: Readonly<Record<string, number>>;
+  /** Only for the initial members. */
+  readonly startHooks?: (node: SimNode) => SimNode['startHooks'][number];
   /** The delay in one direction. Default: none. */
   readonly distanceMs?: (from: NodeId, to: NodeId) => number;
   readonly settings?: {
@@ -91,6 +93,7 @@ export class Nodes {
     const nodes = new Nodes(options);
     for (const node of nodes.#nodes) {
       node.supportedLevel = options.supportedLevels?.[node.nodeId] ?? node.supportedLevel;
+      if (options.startHooks) node.startHooks.push(options.startHooks(node));
       node.start();
     }
     await nodes.until(() => nodes.#nodes.every((node) => node.admin()?.readiness().ready === true));

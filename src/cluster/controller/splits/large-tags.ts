@@ -73,8 +73,8 @@ export class LargeTags {
     this.#leaderships.stop();
   }
 
-  /** False until it is known. The partition is read in the background, and again once its size has changed. */
-  isDivisible(partition: PartitionDescriptor, bytes: number): boolean {
+  /** Undefined until it is known. The partition is read in the background, and again once its size has changed. */
+  isDivisible(partition: PartitionDescriptor, bytes: number): boolean | undefined {
     const known = this.#verdicts.get(partition.id);
     if (known?.to === partition.to) {
       // Growth does not outdate a positive result, or a partition that grows fast would never be split.
@@ -82,7 +82,7 @@ export class LargeTags {
       if (changedBytes <= restShareMin * known.bytes) return known.isDivisible;
     }
     if (!this.#isReading) this.#judge(partition, bytes).catch(this.#ports.onFailure);
-    return false;
+    return undefined;
   }
 
   async #judge({ id, to }: PartitionDescriptor, bytes: number): Promise<void> {

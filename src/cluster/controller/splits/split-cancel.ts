@@ -35,8 +35,9 @@ export async function cancelSplits(
   if (dryRun) return accepted(ports, chosen(), pause);
 
   const before = goal.record;
-  if (!(await goal.write({ count: Math.min(before.count, map.partitions.length), pause }, deadlineAt)))
-    return notWritten;
+  const count = Math.min(before.count, map.partitions.length);
+  // After the pause, `auto` needs a reason of that time to split for its nodes.
+  if (!(await goal.write({ count, pause, ...(before.auto && { autoCount: 1 }) }, deadlineAt))) return notWritten;
   const ended = await Promise.all(chosen().map((split) => splits.cancel(split, deadlineAt)));
   const open = ended.find(({ phase }) => phase === 'copy');
   if (open !== undefined) {
@@ -45,7 +46,8 @@ export async function cancelSplits(
   }
   if (named === undefined || ended[0]?.phase === 'abandoned') return accepted(ports, ended, pause);
   // A refusal changes nothing.
-  const isRestored = await goal.write({ count: before.count, pause: before.pause }, deadlineAt);
+  const restored = { count: before.count, autoCount: before.autoCount, pause: before.pause };
+  const isRestored = await goal.write(restored, deadlineAt);
   return isRestored ? { type: 'refused', detail: tooLate(named) } : notWritten;
 }
 

@@ -1,6 +1,5 @@
 /** Chooses the partitions to split. Pure. */
-import { partitionsPerNode } from '../../../topology/node-sizing.ts';
-import { partitionsMax } from '../../../topology/replication.ts';
+import { autoCountFor, partitionsPerNode, unsplitNodesMin } from '../../../topology/node-sizing.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import type { PlannedSplit } from '../../admin/change-types.ts';
 import type { PartitionDescriptor } from '../../map/descriptors.ts';
@@ -9,9 +8,6 @@ import { allGroups } from '../../map/partition-map.ts';
 import type { Cluster } from '../moves/placements.ts';
 
 type Partitions = Pick<Cluster, 'bytesOf'> & { readonly map: LiveMap };
-
-/** A store on its way to three copies has three nodes before it can have three replicas, and splits cannot be undone. */
-const unsplitNodesMin = 3;
 
 /** The partitions that exist or are being filled. */
 export function partitionCount({ map }: Pick<Cluster, 'map'>): number {
@@ -35,16 +31,12 @@ export function expectedNodes({ map, isLost }: Cluster): readonly NodeId[] {
 }
 
 export function countForExpectedNodes(cluster: Cluster): number {
-  return countFor({ nodes: expectedNodes(cluster).length, factor: cluster.replicationFactor });
+  return autoCountFor({ nodes: expectedNodes(cluster).length, factor: cluster.replicationFactor });
 }
 
 /** The count that suits the serving nodes, and `joining` more. */
 export function countForNodes(cluster: Cluster, joining = 0): number {
-  return countFor({ nodes: servingNodes(cluster).length + joining, factor: cluster.replicationFactor });
-}
-
-export function countFor({ nodes, factor }: { readonly nodes: number; readonly factor: number }): number {
-  return nodes > Math.max(factor, unsplitNodesMin) ? Math.min(partitionsMax, partitionsPerNode * nodes) : 1;
+  return autoCountFor({ nodes: servingNodes(cluster).length + joining, factor: cluster.replicationFactor });
 }
 
 /** The most nodes for which this count is enough. */

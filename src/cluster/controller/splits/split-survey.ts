@@ -14,7 +14,7 @@ export class SplitSurvey {
     return new SplitSurvey(ports, await DiskSurvey.take(ports));
   }
 
-  private constructor(ports: SurveyPorts, disks: DiskSurvey) {
+  constructor(ports: SurveyPorts, disks: DiskSurvey) {
     this.#ports = ports;
     this.#disks = disks;
   }

@@ -250,6 +250,7 @@ export function buildControl(base: Routing, readiness: () => Readiness) {
     fitness: host.fitness,
     // The controller acts on a node that has reported, for which it needs a link of its own.
     reports: () => collectOver(ports.transport),
+    historyOf: (member, lastMs) => monitor.historyOf(member, lastMs),
     splitDelay: parts.splitDelay,
     identity,
     knownTokens: parts.knownTokens,

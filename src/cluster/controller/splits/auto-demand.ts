@@ -1,0 +1,91 @@
+/**
+ * Whether the cluster needs more partitions to use its nodes. A split is final, and makes listings and transactions
+ * cost more, so more nodes alone are no reason: the store must also be large, or a leader must have been busy for long.
+ */
+import type { NodeId } from '../../../core/ports/ids.ts';
+import type { NodeHistory } from '../../admin/history.ts';
+import type { PartitionDescriptor } from '../../map/descriptors.ts';
+import type { LiveMap } from '../../map/live-map.ts';
+import type { LargeTags } from './large-tags.ts';
+import { minutesText } from './partitioning-goal.ts';
+import type { SplitSurvey } from './split-survey.ts';
+
+export interface DemandPorts {
+  readonly map: Pick<LiveMap, 'partitions'>;
+  readonly largeTags: Pick<LargeTags, 'isDivisible'>;
+  /** Undefined if the node does not respond, or measures nothing. */
+  readonly historyOf: (nodeId: NodeId, lastMs: number) => Promise<NodeHistory | undefined>;
+}
+
+export interface Demand {
+  /** The bytes that splits can spread. */
+  readonly bytes: number;
+  /** `counted`: it is not known yet whether one tag fills the largest partition. `omitted`: one does. */
+  readonly largeTag?: 'counted' | 'omitted';
+  /** The highest mean utilization among the leaders that get requests, from 0 to 1. */
+  readonly utilization: number;
+}
+
+/** A store is large once each of the new partitions would get this much. With four nodes, that is 1 GiB in all. */
+const partitionBytesMin = 64 * 2 ** 20;
+/** Below saturation, because a leader also waits for its disk and its peers, and the splits need time of their own. */
+const utilizationMin = 0.8;
+/** Longer than a burst, such as a small import or the reconnects after a deployment. */
+const loadSpanMs = 5 * 60_000;
+
+type Sizes = Pick<SplitSurvey, 'bytesOf' | 'leaderOf' | 'isUnsettled'>;
+
+/** `count` is the number of partitions in question. It costs one request per leader, and wakes no partition. */
+export async function measureDemand(ports: DemandPorts, survey: Sizes, count: number): Promise<Demand> {
+  const settled = ports.map.partitions.filter(({ id }) => !survey.isUnsettled(id));
+  const leaders = Map.groupBy(settled, ({ id }) => survey.leaderOf(id));
+  const utilizations = [...leaders].map(async ([nodeId, led]) =>
+    utilizationOf(nodeId && (await ports.historyOf(nodeId, loadSpanMs)), led),
+  );
+  const utilization = Math.max(0, ...(await Promise.all(utilizations)));
+  const bytes = settled.reduce((sum, { id }) => sum + survey.bytesOf(id), 0);
+  const [largest] = settled.toSorted((one, other) => survey.bytesOf(other.id) - survey.bytesOf(one.id));
+  // Looking for a large tag reads the partition, so a small store is spared that.
+  if (largest === undefined || bytes < count * partitionBytesMin) return { bytes, utilization };
+  const isDivisible = ports.largeTags.isDivisible(largest, survey.bytesOf(largest.id));
+  if (isDivisible === undefined) return { bytes, utilization, largeTag: 'counted' };
+  if (isDivisible) return { bytes, utilization };
+  return { bytes: bytes - survey.bytesOf(largest.id), utilization, largeTag: 'omitted' };
+}
+
+/** The time before a node's start counts as idle. A node that is busy with anything but requests gains nothing. */
+function utilizationOf(history: NodeHistory | undefined, led: readonly PartitionDescriptor[]): number {
+  if (history?.partitions.some((load) => led.some(({ id }) => id === load.id)) !== true) return 0;
+  const busyMs = history.samples.map(({ startAgeMs, endAgeMs, figures: { eventLoopUtilization = 0 } }) => {
+    return eventLoopUtilization * Math.max(0, Math.min(startAgeMs, loadSpanMs) - endAgeMs);
+  });
+  return busyMs.reduce((sum, ms) => sum + ms, 0) / loadSpanMs;
+}
+
+/** The reason to split into `count` partitions, if there is one. A size that is not certain yet is only announced. */
+export function reasonToSplit(demand: Demand, count: number): { text: string; isCertain: boolean } | undefined {
+  if (demand.utilization >= utilizationMin) {
+    const text = `a leader was ${percent(demand.utilization)} busy over the last ${minutesText(loadSpanMs)}`;
+    return { text, isCertain: true };
+  }
+  if (demand.bytes < count * partitionBytesMin) return undefined;
+  return { text: `the store holds ${mebibytes(demand.bytes)}`, isCertain: demand.largeTag !== 'counted' };
+}
+
+/** For a demand that gives no reason to split. */
+export function describeLowDemand({ bytes, largeTag, utilization }: Demand, count: number): string {
+  const size = `${mebibytes(bytes)}${largeTag === 'omitted' ? ' apart from one large tag' : ''}`;
+  return (
+    `no split is needed: the cluster splits into ${count} partitions once it holds ` +
+    `${mebibytes(count * partitionBytesMin)} (now ${size}), or once a leader is ${percent(utilizationMin)} busy over ` +
+    `${minutesText(loadSpanMs)} (now ${percent(utilization)}); to split anyway, run "flotilla partition count ${count}"`
+  );
+}
+
+function percent(share: number): string {
+  return `${Math.floor(100 * share)}%`;
+}
+
+function mebibytes(bytes: number): string {
+  return `${Math.floor(bytes / 2 ** 20)} MiB`;
+}
