@@ -189,15 +189,6 @@ describe('the lists of names', () => {
   });
 });
 
-test.each(['README.md', 'docs/operations/security.md', 'docs/operations/deployment.md'])(
-  '%s creates its clusters of three nodes with automatic partitions',
-  (page) => {
-    const commands = captures(read(page), /(flotilla init --nodes (?!.*--nodes-per-host).*)/g);
-    expect(commands).not.toEqual([]);
-    expect(commands.filter((command) => !command.includes('--partitions auto'))).toEqual([]);
-  },
-);
-
 function expectSameNames(listed: string[], inCode: string[]): void {
   expect(inCode).not.toEqual([]);
   expect(listed.toSorted()).toEqual([...new Set(inCode)].sort());

@@ -1,5 +1,5 @@
 # Three nodes on one machine, at https://localhost:7001 to 7003. From the repository root:
-#   flotilla init --nodes n1=n1,n2=n2,n3=n3 --alt-names localhost,127.0.0.1 --partitions auto --out cluster
+#   flotilla init --nodes n1=n1,n2=n2,n3=n3 --alt-names localhost,127.0.0.1 --out cluster
 #   sudo chown -R 1000 cluster/n?    # unless your user id is 1000
 #   docker compose -f config/deploy/compose.yaml up --build --detach
 #   docker compose -f config/deploy/compose.yaml exec n1 flotilla bootstrap    # only the first time

@@ -1,7 +1,7 @@
 # Three nodes, which clients reach at https://flotilla:7001. Set `image` to your build of the Dockerfile, then run:
 #   ns=default; domain=flotilla-peer.$ns.svc
 #   nodes=flotilla-0=flotilla-0.$domain,flotilla-1=flotilla-1.$domain,flotilla-2=flotilla-2.$domain
-#   flotilla init --nodes $nodes --alt-names flotilla,flotilla.$ns.svc,localhost --partitions auto --out cluster
+#   flotilla init --nodes $nodes --alt-names flotilla,flotilla.$ns.svc,localhost --out cluster
 #   for n in 0 1 2; do kubectl -n $ns create secret generic flotilla-$n --from-file cluster/flotilla-$n; done
 #   kubectl -n $ns apply -f config/deploy/kubernetes.yaml
 #   until kubectl -n $ns exec flotilla-0 -- flotilla bootstrap; do sleep 5; done

@@ -115,7 +115,7 @@ export const helpGroups: Readonly<Record<string, Examples>> = {
   },
   'Secure the cluster': {
     init: [
-      'flotilla init --nodes n1=db1,n2=db2,n3=db3 --partitions auto --out cluster',
+      'flotilla init --nodes n1=db1,n2=db2,n3=db3 --out cluster',
       'flotilla init --nodes a=db1,b=db2,c=db3 --cores 8 --out cluster',
       'flotilla init --nodes a=db1,b=db2,c=db3 --nodes-per-host 4 --out cluster',
     ],

@@ -264,7 +264,8 @@ function derive(draft: ConfigDraft, file: string | undefined): void {
     draft.add({ path: `${listener}.advertise`, expected, found: undefined });
   }
   if (!alone) return;
-  fill('bootstrap.partitions', 12);
+  // Only a lone node has defaults. Several initial members must name the layout, so that all versions agree on it.
+  fill('bootstrap.partitions', 'auto');
   fill('bootstrap.replicationFactor', 'auto');
   const self = { nodeId: draft.get('nodeId'), peer: draft.get('peer.advertise'), http: draft.get('http.advertise') };
   fill('bootstrap.nodes', [self]);

@@ -33,22 +33,28 @@ test('--cores only appends to the output, and changes no setting', async () => {
   expect(undated(stdout).startsWith(undated(plain.stdout))).toBe(true);
   expect(plain.stdout).not.toContain('A server with');
   expect(stdout).toMatch(/4 cores suits 2 nodes, and this cluster has 1\.\n.*one node leads every partition/);
-  expect(stdout).toContain('It has 24 partitions, with their leaders spread.');
+  expect(stdout).toContain('It has 24 partitions instead of auto, with their leaders spread.');
 });
 
 test.each([
-  [`${three} --cores 5 --out c/`, `${three} --nodes-per-host 2 --out c-x2`],
-  [`${three} --cores 4 --out .`, `${three} --nodes-per-host 2 --out cluster-x2`],
-  [`${three} --cores 4 --partitions auto --out c`, `${three} --nodes-per-host 2 --out c-x2`],
-  [`${three} --cores 4 --partitions 12 --out c`, `${three} --nodes-per-host 2 --out c-x2`],
+  [`${three} --cores 5 --out c/`, `${three} --nodes-per-host 2 --partitions 24 --out c-x2`],
+  [`${three} --cores 4 --out .`, `${three} --nodes-per-host 2 --partitions 24 --out cluster-x2`],
+  [`${three} --cores 4 --partitions auto --out c`, `${three} --nodes-per-host 2 --partitions 24 --out c-x2`],
+  [`${three} --cores 4 --partitions 12 --out c`, `${three} --nodes-per-host 2 --partitions 24 --out c-x2`],
   [`${three} --cores 4 --partitions 50 --out c`, `${three} --nodes-per-host 2 --partitions 50 --out c-x2`],
   [`${three} --cores 2 --nodes-per-host 2 --out c`, `${three} --nodes-per-host 1 --out c-x1`],
   // By default, eight nodes would keep three copies on the one host.
-  ['--nodes a=h --cores 96 --out c', '--nodes a=h --nodes-per-host 8 --replication-factor 1 --out c-x8'],
-  ['--nodes a=h,b=h --cores 8 --out c', '--nodes a=h,b=h --nodes-per-host 2 --replication-factor 1 --out c-x2'],
+  [
+    '--nodes a=h --cores 96 --out c',
+    '--nodes a=h --nodes-per-host 8 --partitions 32 --replication-factor 1 --out c-x8',
+  ],
+  [
+    '--nodes a=h,b=h --cores 8 --out c',
+    '--nodes a=h,b=h --nodes-per-host 2 --partitions 16 --replication-factor 1 --out c-x2',
+  ],
   [
     "--nodes 'a=[fd00::1]@eu 1' --cores 4 --cluster-name shop --leader-zones 'eu 1' --alt-names x --alt-names y --days 9 --out 'my c'",
-    "--nodes 'a=[fd00::1]@eu 1' --nodes-per-host 2 --cluster-name shop --leader-zones 'eu 1' --alt-names x,y --days 9 --out 'my c-x2'",
+    "--nodes 'a=[fd00::1]@eu 1' --nodes-per-host 2 --partitions 8 --cluster-name shop --leader-zones 'eu 1' --alt-names x,y --days 9 --out 'my c-x2'",
   ],
 ])('init %s suggests a command that works', async (flags, expected) => {
   expect(suggestedFlags(await init(flags))).toBe(expected);
@@ -56,7 +62,7 @@ test.each([
 });
 
 test.each([
-  [`${three} --cores 4 --partitions auto`, 'It has 24 partitions instead of auto, with their leaders spread.'],
+  [`${three} --cores 4 --partitions 12`, 'It has 24 partitions instead of 12, with their leaders spread.'],
   ['--nodes a=h1@x,b=h2@y,c=h3@z --cores 4 --leader-zones x', 'with their leaders spread within --leader-zones.'],
   [`${three} --cores 2 --nodes-per-host 8 --replication-factor 5`, 'Its 5 copies need more nodes than that.'],
 ])('init %s explains its suggestion', async (flags, expected) => {

@@ -57,7 +57,8 @@ test('several nodes per host get labels, ports, partitions and disk reserves', a
   const { labels, storage, bootstrap } = config('b-2');
   expect(labels).toEqual({ host: 'fd00::2' });
   expect(storage).toEqual(reserves(3));
-  expect(bootstrap.partitions).toBe(36);
+  expect(bootstrap.partitions).toBe('auto');
+  expect(stdout).toMatch(/on 3 of the 9 nodes .* pass --partitions 36\./);
   expect(bootstrap.nodes.map(({ nodeId, peer, labels }) => `${nodeId} ${peer} ${labels.host}`)).toEqual([
     ...[1, 2, 3].map((n) => `a-${n} h1:710${n} h1`),
     ...[1, 2, 3].map((n) => `b-${n} [fd00::2]:710${n} fd00::2`),
@@ -100,7 +101,7 @@ test('zones and leader zones reach every node, also one that joins later', async
 test.each([
   ['n1=h1,n2=h2,n3=h3', /tolerance: 1 node may fail\.\nKeep/],
   ['n1=h1@a,n2=h2@a,n3=h3@b,n4=h4@b,n5=h5@c', /1 node may fail, or any one of zones a, b and c\.\nKeep/],
-  ['n1=h1@a,n2=h2@a,n3=h3@b', /zone a would stop .*partitions and the metadata group\.\nSurviving .* three zones/],
+  ['n1=h1@a,n2=h2@a,n3=h3@b', /zone a would stop the only partition and the metadata group\.\nSurviving .* three zones/],
 ])('init says what %s survives', async (nodes, expected) => {
   expect((await flotilla(`init --nodes ${nodes} --out c`)).stdout).toMatch(expected);
 });
@@ -109,7 +110,7 @@ test('a repeated host counts as one, also under the names of loopback', async ()
   const { stdout } = await flotilla('init --nodes n1=localhost,n2=127.0.0.1,n3=H --out c');
   expect(stdout).toContain('The nodes are on two hosts');
   expect(config('n1').bootstrap).toMatchObject({
-    partitions: 12,
+    partitions: 'auto',
     nodes: ['127.0.0.1', '127.0.0.1', 'h'].map((host) => ({ labels: { host } })),
   });
   expect([config('n1').storage, config('n3').storage]).toEqual([reserves(2), undefined]);

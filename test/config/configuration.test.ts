@@ -146,7 +146,7 @@ describe('a single-node store', () => {
       http: { host: '127.0.0.1', port: 7501, advertise: 'http://127.0.0.1:7501' },
       peer: { host: '127.0.0.1', port: 7601, advertise: '127.0.0.1:7601' },
       bootstrap: {
-        partitions: 12,
+        partitions: 'auto',
         replicationFactor: 'auto',
         nodes: [{ nodeId: 'n1', peer: '127.0.0.1:7601', http: 'http://127.0.0.1:7501' }],
       },

@@ -54,13 +54,15 @@ test('a store of this version gets three copies at the third node, even after a 
   await stop(3, 'SIGKILL');
   expect(await store.count('key-')).toBe(keys.length);
   expect(await replicationOf(store)).toMatchObject({ target: 3 });
+  expect(await store.cluster.partitioning()).toMatchObject({ count: 1, auto: true });
 }, 400_000);
 
-test('a store of the release keeps its factor, also when it grows after the upgrade', async () => {
+test('a store of the release keeps its factor and its partitions, also when it grows after the upgrade', async () => {
   const { store, run } = await openSite();
   await run(1, release);
   for (const n of [1, 2, 3]) await run(n, workingTree);
   // The controller would raise the factor before it balances.
   await vi.waitUntil(async () => (await store.status()).nodes.every(({ replicas }) => replicas > 0), patience);
   expect(await replicationOf(store)).toMatchObject({ target: 1 });
+  expect(await store.cluster.partitioning()).toMatchObject({ count: 12, auto: false });
 }, 400_000);

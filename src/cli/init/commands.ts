@@ -32,7 +32,7 @@ export function addInitCommands(program: Command): void {
     .option('--cluster-name <name>', 'name of the cluster', defaultClusterName)
     .option(
       '--partitions <count>',
-      'number of partitions, or auto (default: 4 per node, and at least 12)',
+      'number of partitions, or auto to split as the data or the load grows (default: auto)',
       partitionsOrAuto,
     )
     .addOption(

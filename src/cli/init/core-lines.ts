@@ -40,13 +40,13 @@ export function coreLines(options: InitOptions, created: Layout): string[] {
 function suggestion(given: InitOptions, created: Layout, nodesPerHost: number): string[] {
   const partitionsMin = partitionsPerNode * given.nodes.length * nodesPerHost;
   const isMore = nodesPerHost > (given.nodesPerHost ?? 1);
-  // With auto, the larger cluster would split at once. The default count suits any number of nodes.
-  const dropsPartitions = isMore && (given.partitions === 'auto' || (given.partitions ?? Infinity) < partitionsMin);
+  // The advice is for heavy load, under which `auto` would have to make all these splits first.
+  const raisesPartitions = isMore && (created.partitions === 'auto' || created.partitions < partitionsMin);
   const options = {
     ...given,
     nodesPerHost,
     out: unusedDirectory(given.out, nodesPerHost),
-    partitions: dropsPartitions ? undefined : given.partitions,
+    partitions: raisesPartitions ? partitionsMin : given.partitions,
   };
   let layout: Layout;
   try {
@@ -62,7 +62,7 @@ function suggestion(given: InitOptions, created: Layout, nodesPerHost: number): 
   const instead = 'create this cluster instead, and discard the one above:';
   if (!isMore) return [`Nodes that compete for cores delay each other. To run fewer, ${instead}`, '', `  ${command}`];
   const isTogether = created.nodes.length > 1 && created.leaders === 'together';
-  const insteadOfGiven = dropsPartitions ? ` instead of ${given.partitions}` : '';
+  const insteadOfGiven = raisesPartitions ? ` instead of ${created.partitions}` : '';
   const where = given.leaderZones === undefined ? '' : ' within --leader-zones';
   return [
     ...(isTogether ? ['In this cluster one node leads every partition, so all leader work shares one core.'] : []),

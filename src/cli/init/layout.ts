@@ -1,5 +1,4 @@
 /** The nodes, partitions and leader placement that the options of `flotilla init` describe. */
-import { partitionsPerNode } from '../../topology/node-sizing.ts';
 import { parseNodes, repeatPerHost, type NodeAddress } from '../../network/pki/node-list.ts';
 import { SetupError } from '../../network/pki/setup-error.ts';
 
@@ -28,18 +27,16 @@ export interface Layout {
 
 /** The limit of `bootstrap.nodes`. */
 export const initialMembersMax = 256;
-const defaultPartitionsMin = 12;
 
 /** Throws a `SetupError` if the options describe no valid cluster. */
 export function layoutOf(options: InitOptions): Layout {
-  const { nodesPerHost = 1 } = options;
+  const { nodesPerHost = 1, partitions = 'auto' } = options;
   const count = options.nodes.length * nodesPerHost;
   if (count < 1 || count > initialMembersMax) {
     throw new SetupError(
       `--nodes takes 1 to ${initialMembersMax} nodes in all, like n1=10.0.0.1,n2=10.0.0.2,n3=10.0.0.3.`,
     );
   }
-  const partitions = options.partitions ?? Math.max(defaultPartitionsMin, partitionsPerNode * count);
   const replicationFactor = Number(options.replicationFactor ?? (count < 3 ? 1 : 3));
   if (replicationFactor > count) {
     throw new SetupError(`--replication-factor ${replicationFactor} needs at least as many nodes, not ${count}.`);

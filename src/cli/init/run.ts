@@ -15,12 +15,13 @@ import {
 import { initialMember, nodeFiles, sharedDiskReserves, urlOf } from '../../network/pki/node-config.ts';
 import { hostLabel, onHostOf, parseHost, repeatPerHost, type NodeAddress } from '../../network/pki/node-list.ts';
 import { SetupError } from '../../network/pki/setup-error.ts';
+import { autoCountFor } from '../../topology/node-sizing.ts';
 import { commandName } from '../installation.ts';
 import { usageExitCode } from '../terminal/report.ts';
 import { escapeField } from '../terminal/escape.ts';
 import type { CertOptions, IssueOptions, RenewOptions } from './commands.ts';
 import { coreLines } from './core-lines.ts';
-import { layoutOf, type InitOptions } from './layout.ts';
+import { layoutOf, type InitOptions, type Layout } from './layout.ts';
 import { survivalLines } from './zone-lines.ts';
 
 export function runInit(options: InitOptions): Promise<void> {
@@ -35,6 +36,7 @@ export function runInit(options: InitOptions): Promise<void> {
     return [
       `Created cluster ${clusterName} in ${directory} (partitions: ${partitions}, replicas of each: ${replicationFactor}).`,
       ...(isFactorAuto ? ['Data gets three copies once the cluster has three nodes.'] : []),
+      ...spareNodeLines(layout),
       ...survivalLines({ partitions, replicationFactor, nodes: nodes.map(initialMember) }),
       ...tooFewHosts(issued, replicationFactor),
       `Keep ${clusterFiles.caKey} and ${clusterFiles.adminToken} secret, and back them up. The nodes need neither.`,
@@ -99,6 +101,16 @@ function checkLeaderZones(given: readonly string[], nodes: readonly NodeAddress[
   const unknown = given.find((zone) => !zones.includes(zone));
   if (unknown === undefined) return [...new Set(given)];
   throw new SetupError(`--leader-zones names ${JSON.stringify(unknown)}, but no node is in that zone. ${advice}`);
+}
+
+/** An operator who lists more nodes than replicas expects them all to hold data. */
+function spareNodeLines({ nodes, partitions, replicationFactor }: Layout): string[] {
+  const count = autoCountFor({ nodes: nodes.length, factor: replicationFactor });
+  if (partitions !== 'auto' || count === 1) return [];
+  return [
+    `The keys stay on ${replicationFactor} of the ${nodes.length} nodes until the store is large or busy. ` +
+      `To use all nodes from the start, pass --partitions ${count}.`,
+  ];
 }
 
 /** On one or two hosts, one of them holds a majority of each partition, whatever the replication factor. */

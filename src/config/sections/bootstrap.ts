@@ -47,7 +47,7 @@ const factor: Format = {
 
 export const bootstrap = section('Creates a new cluster. A node has either this section or addresses in `join`.', {
   partitions: setting<number | 'auto'>(partitionCount, {
-    defaultText: '12 in a single-node store',
+    defaultText: '`auto` in a single-node store',
     required: true,
     public: true,
     description:

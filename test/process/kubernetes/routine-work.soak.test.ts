@@ -124,7 +124,7 @@ describe.skipIf(!hasKubernetes)('a release of the chart', { timeout: 600_000 }, 
 
     test('three nodes grow to five and shrink again, twice, and none of them restarts', async () => {
       const before = uids();
-      // Otherwise the new nodes might get no data before `auto` splits.
+      // `auto` does not split so small a store, and the new nodes would get no data.
       await run('flotilla partition count 6 --wait');
       for (const block of [0, 1]) {
         await run(page.block('Grow', block));
