@@ -2,6 +2,7 @@
  * Whether the cluster needs more partitions to use its nodes. A split is final, and makes listings and transactions
  * cost more, so more nodes alone are no reason: the store must also be large, or a leader must have been busy for long.
  */
+import { historyLimits } from '../../../api/limits.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
 import type { NodeHistory } from '../../admin/history.ts';
 import type { PartitionDescriptor } from '../../map/descriptors.ts';
@@ -33,16 +34,16 @@ const utilizationMin = 0.8;
 /** Longer than a burst, such as a small import or the reconnects after a deployment. */
 const loadSpanMs = 5 * 60_000;
 
-type Sizes = Pick<SplitSurvey, 'bytesOf' | 'leaderOf' | 'isUnsettled'>;
+type Sizes = Pick<SplitSurvey, 'bytesOf' | 'isUnsettled'>;
 
-/** `count` is the number of partitions in question. It costs one request per leader, and wakes no partition. */
+/** `count` is the number of partitions in question. It costs one request per node, and wakes no partition. */
 export async function measureDemand(ports: DemandPorts, survey: Sizes, count: number): Promise<Demand> {
-  const settled = ports.map.partitions.filter(({ id }) => !survey.isUnsettled(id));
-  const leaders = Map.groupBy(settled, ({ id }) => survey.leaderOf(id));
-  const utilizations = [...leaders].map(async ([nodeId, led]) =>
-    utilizationOf(nodeId && (await ports.historyOf(nodeId, loadSpanMs)), led),
-  );
-  const utilization = Math.max(0, ...(await Promise.all(utilizations)));
+  const { partitions } = ports.map;
+  const holders = new Set(partitions.flatMap(({ replicas }) => replicas.map(({ nodeId }) => nodeId)));
+  const fetched = [...holders].map(async (nodeId) => [nodeId, await ports.historyOf(nodeId, loadSpanMs)] as const);
+  const histories = new Map(await Promise.all(fetched));
+  const utilization = Math.max(0, ...partitions.map((partition) => utilizationOf(partition, histories)));
+  const settled = partitions.filter(({ id }) => !survey.isUnsettled(id));
   const bytes = settled.reduce((sum, { id }) => sum + survey.bytesOf(id), 0);
   const [largest] = settled.toSorted((one, other) => survey.bytesOf(other.id) - survey.bytesOf(one.id));
   // Looking for a large tag reads the partition, so a small store is spared that.
@@ -53,13 +54,25 @@ export async function measureDemand(ports: DemandPorts, survey: Sizes, count: nu
   return { bytes: bytes - survey.bytesOf(largest.id), utilization, largeTag: 'omitted' };
 }
 
-/** The time before a node's start counts as idle. A node that is busy with anything but requests gains nothing. */
-function utilizationOf(history: NodeHistory | undefined, led: readonly PartitionDescriptor[]): number {
-  if (history?.partitions.some((load) => led.some(({ id }) => id === load.id)) !== true) return 0;
-  const busyMs = history.samples.map(({ startAgeMs, endAgeMs, figures: { eventLoopUtilization = 0 } }) => {
-    return eventLoopUtilization * Math.max(0, Math.min(startAgeMs, loadSpanMs) - endAgeMs);
+/**
+ * Overload can move the leadership from node to node, so each interval counts the busiest of the partition's nodes. A
+ * time without samples counts as idle. Without requests, the nodes are busy with work that a split does not spread.
+ */
+function utilizationOf(
+  { id, replicas }: PartitionDescriptor,
+  byNode: ReadonlyMap<NodeId, NodeHistory | undefined>,
+): number {
+  const histories = replicas.flatMap(({ nodeId }) => byNode.get(nodeId) ?? []);
+  if (!histories.some(({ partitions }) => partitions.some((load) => load.id === id))) return 0;
+  const { intervalMs } = historyLimits;
+  const busiest = Array.from({ length: loadSpanMs / intervalMs }, (_, interval) => {
+    const ageMs = (interval + 0.5) * intervalMs;
+    const covering = histories.map(({ samples }) =>
+      samples.find((one) => one.endAgeMs <= ageMs && ageMs < one.startAgeMs),
+    );
+    return Math.max(0, ...covering.map((sample) => sample?.figures.eventLoopUtilization ?? 0));
   });
-  return busyMs.reduce((sum, ms) => sum + ms, 0) / loadSpanMs;
+  return busiest.reduce((sum, share) => sum + share, 0) / busiest.length;
 }
 
 /** The reason to split into `count` partitions, if there is one. A size that is not certain yet is only announced. */
