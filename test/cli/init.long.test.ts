@@ -101,7 +101,10 @@ test('zones and leader zones reach every node, also one that joins later', async
 test.each([
   ['n1=h1,n2=h2,n3=h3', /tolerance: 1 node may fail\.\nKeep/],
   ['n1=h1@a,n2=h2@a,n3=h3@b,n4=h4@b,n5=h5@c', /1 node may fail, or any one of zones a, b and c\.\nKeep/],
-  ['n1=h1@a,n2=h2@a,n3=h3@b', /zone a would stop the only partition and the metadata group\.\nSurviving .* three zones/],
+  [
+    'n1=h1@a,n2=h2@a,n3=h3@b',
+    /zone a would stop the only partition and the metadata group\.\nSurviving .* three zones/,
+  ],
 ])('init says what %s survives', async (nodes, expected) => {
   expect((await flotilla(`init --nodes ${nodes} --out c`)).stdout).toMatch(expected);
 });

@@ -6,7 +6,7 @@
  */
 import type { Clock } from '../../../base/clock.ts';
 import type { LiveMap } from '../../map/live-map.ts';
-import { describeLowDemand, measureDemand, reasonToSplit, type Demand, type DemandPorts } from './auto-demand.ts';
+import { describeLowDemand, measureDemand, reasonToSplit, type SplitDemand, type DemandPorts } from './auto-demand.ts';
 import { minutesText, type PartitioningGoal } from './partitioning-goal.ts';
 import type { Cluster } from '../moves/placements.ts';
 import { countForExpectedNodes, countForNodes, nodesServedBy, partitionCount, servingNodes } from './split-plan.ts';
@@ -30,7 +30,7 @@ export class AutoCount {
   /** The serving nodes and the replication factor, and the monotonic time since which they have been the same. */
   #stable: { readonly shape: string; readonly sinceMs: number } | undefined;
   /** The last measurement. There is none while the nodes could use no more partitions. */
-  #demand: Demand | undefined;
+  #demand: SplitDemand | undefined;
 
   constructor(ports: AutoCountPorts, goal: PartitioningGoal) {
     this.#ports = ports;

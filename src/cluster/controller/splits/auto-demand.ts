@@ -18,7 +18,7 @@ export interface DemandPorts {
   readonly historyOf: (nodeId: NodeId, lastMs: number) => Promise<NodeHistory | undefined>;
 }
 
-export interface Demand {
+export interface SplitDemand {
   /** The bytes that splits can spread. */
   readonly bytes: number;
   /** `counted`: it is not known yet whether one tag fills the largest partition. `omitted`: one does. */
@@ -34,10 +34,10 @@ const utilizationMin = 0.8;
 /** Longer than a burst, such as a small import or the reconnects after a deployment. */
 const loadSpanMs = 5 * 60_000;
 
-type Sizes = Pick<SplitSurvey, 'bytesOf' | 'isUnsettled'>;
+type PartitionSizes = Pick<SplitSurvey, 'bytesOf' | 'isUnsettled'>;
 
 /** `count` is the number of partitions in question. It costs one request per node, and wakes no partition. */
-export async function measureDemand(ports: DemandPorts, survey: Sizes, count: number): Promise<Demand> {
+export async function measureDemand(ports: DemandPorts, survey: PartitionSizes, count: number): Promise<SplitDemand> {
   const { partitions } = ports.map;
   const holders = new Set(partitions.flatMap(({ replicas }) => replicas.map(({ nodeId }) => nodeId)));
   const fetched = [...holders].map(async (nodeId) => [nodeId, await ports.historyOf(nodeId, loadSpanMs)] as const);
@@ -76,7 +76,7 @@ function utilizationOf(
 }
 
 /** The reason to split into `count` partitions, if there is one. A size that is not certain yet is only announced. */
-export function reasonToSplit(demand: Demand, count: number): { text: string; isCertain: boolean } | undefined {
+export function reasonToSplit(demand: SplitDemand, count: number): { text: string; isCertain: boolean } | undefined {
   if (demand.utilization >= utilizationMin) {
     const text = `a leader was ${percent(demand.utilization)} busy over the last ${minutesText(loadSpanMs)}`;
     return { text, isCertain: true };
@@ -86,7 +86,7 @@ export function reasonToSplit(demand: Demand, count: number): { text: string; is
 }
 
 /** For a demand that gives no reason to split. */
-export function describeLowDemand({ bytes, largeTag, utilization }: Demand, count: number): string {
+export function describeLowDemand({ bytes, largeTag, utilization }: SplitDemand, count: number): string {
   const size = `${mebibytes(bytes)}${largeTag === 'omitted' ? ' apart from one large tag' : ''}`;
   return (
     `no split is needed: the cluster splits into ${count} partitions once it holds ` +
