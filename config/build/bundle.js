@@ -1,13 +1,16 @@
 /**
  * `node config/build/bundle.js <directory>` bundles the compiled program in that directory into `flotilla.js` and `bundle/`.
  * Resolving and reading three hundred modules would add a quarter of a second to every start. It also writes the
- * files of the web pages to `assets/`. The node of `flotilla/embedded` is a script of its own, which V8 can cache.
+ * library to `lib/`, and the files of the web pages to `assets/`. The node of `flotilla/embedded` is a script of its
+ * own, which V8 can cache.
  */
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { sep } from 'node:path';
 import { build } from 'rolldown';
 import { docsAssets, swaggerUiRoot, writeAssets } from './assets.js';
+import { builtinsWithoutImports } from './builtins.js';
 import { buildConsole } from './console.js';
+import { bundleLibrary } from './library.js';
 import { writeNpmignores } from './npmignore.js';
 import { precompiledValidators } from './validators.js';
 
@@ -41,8 +44,7 @@ const common = {
 const { output } = await build({
   ...common,
   input: { flotilla: `${directory}/main.js`, 'bundle/embedded-worker': `${directory}/embedded/launcher.js` },
-  // An import reads every export of a built-in module, and those of this one load a WebSocket client.
-  plugins: [...common.plugins, requiredOnDemand(['node:http'])],
+  plugins: [...common.plugins, builtinsWithoutImports()],
   output: {
     dir: directory,
     format: 'esm',
@@ -70,6 +72,7 @@ await build({
   },
 });
 writeFileSync(nodeScript, inAscii(readFileSync(nodeScript, 'utf8')));
+await bundleLibrary(directory);
 const webConsole = await buildConsole();
 writeAssets(directory, { ...(await docsAssets()), ...webConsole.files });
 const modules = [...output.flatMap((chunk) => chunk.moduleIds ?? []), ...webConsole.modules, swaggerUiRoot];

@@ -1,6 +1,6 @@
 /**
  * Packs `flotilla-client` from the compiled client in `dist/`, and prints the name of the tarball. Its entry points are
- * those of `flotilla` that lie in `dist/client/` or `dist/libraries/`. Each is at the top of the package, where
+ * those of `flotilla` that come from `src/client/` or `src/libraries/`. Each is at the top of the package, where
  * resolvers that ignore `exports` find it too.
  */
 import { execFileSync } from 'node:child_process';
@@ -9,15 +9,13 @@ import { tmpdir } from 'node:os';
 import { dirname, join, posix } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'rolldown';
+import { builtinsWithoutImports } from '../build/builtins.js';
+import { entryPoints } from '../build/library.js';
 import { peers } from './peers.js';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const main = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
-/** `module` is the path below `dist/`, without the extension. */
-const entries = Object.entries(main.exports).flatMap(([subpath, target]) => {
-  const module = /^\.\/dist\/((?:client|libraries)\/.*)\.js$/.exec(target.default)?.[1];
-  return module === undefined ? [] : { subpath, module, name: subpath === '.' ? 'index' : subpath.slice(2) };
-});
+const entries = entryPoints.filter(({ module }) => /^(client|libraries)\//.test(module));
 
 /** They are copied into the package with their licenses, so that it installs no other. */
 const bundledPackages = ['croner', '@noble/hashes'];
@@ -49,6 +47,7 @@ async function bundle(format, extension) {
     cwd: root,
     platform: 'node',
     external: (id) => /^[^./](?!:\\)/.test(id) && !bundledPackages.some((name) => `${id}/`.startsWith(`${name}/`)),
+    plugins: [builtinsWithoutImports()],
     output: {
       dir: directory,
       format,

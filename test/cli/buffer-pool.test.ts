@@ -39,7 +39,7 @@ it("a node's process has pages of 8 KiB", async () => {
 it("an embedded store's thread has pages of 8 KiB, and the application keeps its own", async () => {
   const { main, worker } = await pageBytes((directory) => {
     const script = join(directory, 'application.mjs');
-    const embedded = JSON.stringify(new URL('../../dist/embedded/open.js', import.meta.url));
+    const embedded = JSON.stringify(new URL('../../dist/lib/embedded.js', import.meta.url));
     writeFileSync(script, `import { open } from ${embedded}; await (await open('data')).close();`);
     return { words: [], script };
   });

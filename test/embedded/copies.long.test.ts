@@ -14,7 +14,7 @@ it('lets one of them open a directory, from any thread and by any path, and keep
     import { execFileSync } from 'node:child_process';
     import { once } from 'node:events';
     import { Worker } from 'node:worker_threads';
-    const [url, link] = ${JSON.stringify([pathToFileURL(join(installCopy(), 'dist/embedded/open.js')).href, link])};
+    const [url, link] = ${JSON.stringify([pathToFileURL(join(installCopy(), 'dist/lib/embedded.js')).href, link])};
     const copy = await import(url);
     const outcomeOf = (opening) => opening.then(() => 'opened', (error) => error.code);
     const attempt = (from, report) => 'import(' + JSON.stringify(from) + ').then(({ open }) => open(' +

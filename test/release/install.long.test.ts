@@ -156,12 +156,9 @@ describe('installed globally', () => {
 
   test('the client and the Keyv store load without server code and without any dependency', async () => {
     const alone = join(root, 'client-only');
-    const parts = ['client', 'libraries', 'api', 'topology', 'core/kv/key-hash.js', 'base'];
-    for (const path of ['package.json', ...parts.map((part) => `dist/${part}`)]) {
-      cpSync(join(prefix, 'lib/node_modules/flotilla', path), join(alone, 'node_modules/flotilla', path), {
-        recursive: true,
-        filter: (source) => !source.endsWith(join('dist', 'base', 'logger.js')),
-      });
+    for (const path of ['package.json', 'dist/lib']) {
+      const copy = join(alone, 'node_modules/flotilla', path);
+      cpSync(join(prefix, 'lib/node_modules/flotilla', path), copy, { recursive: true });
     }
     expect(await run(alone, 'node', '-p', "typeof require('flotilla').connect")).toBe('function');
     expect(await run(alone, 'node', '-p', "typeof require('flotilla/keyv').KeyvFlotilla")).toBe('function');

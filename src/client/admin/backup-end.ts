@@ -6,10 +6,11 @@
  * takes decompressing, which runs on the thread pool. The lines are neither parsed nor kept.
  */
 import { finished } from 'node:stream/promises';
-import { createGunzip } from 'node:zlib';
 
 /** Passes the chunks on. Returns undefined if they are exactly one gzip file, and otherwise what is wrong. */
 export async function* checkingEnd(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, string | undefined> {
+  // Loaded here, because few programs make backups.
+  const { createGunzip } = process.getBuiltinModule('node:zlib');
   const gunzip = createGunzip({ chunkSize: 256 * 1024 }).resume();
   let defect: string | undefined;
   let wake = (): void => undefined;

@@ -7,7 +7,7 @@ import { startCluster, type TestCluster } from '../../start-cluster.ts';
 
 /** Only the built client has the real timers. */
 const built = (await import(
-  new URL('../../../dist/client/connect.js', import.meta.url).href
+  new URL('../../../dist/lib/index.js', import.meta.url).href
 )) as typeof import('../../../src/client/connect.ts');
 
 let cluster: TestCluster;

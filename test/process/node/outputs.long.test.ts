@@ -158,7 +158,7 @@ it('flotilla dev serves and stops with its output on a full disk', async () => {
 
 it('an embedded store works with its debug log on a full pipe', async () => {
   const code = `
-    const { open } = await import(${JSON.stringify(join(repository, 'dist/embedded/open.js'))});
+    const { open } = await import(${JSON.stringify(join(repository, 'dist/lib/embedded.js'))});
     const store = await open(${JSON.stringify(join(root, 'embedded'))});
     await store.set('k', 'v');
     await store.close();`;

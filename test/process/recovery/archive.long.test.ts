@@ -32,7 +32,7 @@ import { run, start, type Running, type StartOptions } from '../../cli/program.t
 import { bucket, hasS3Server, S3Server } from '../support/s3-server.ts';
 
 const { open } = (await import(
-  new URL('../../../dist/embedded/open.js', import.meta.url).href
+  new URL('../../../dist/lib/embedded.js', import.meta.url).href
 )) as typeof import('../../../src/embedded/open.ts');
 const patience = { timeout: 90_000, interval: 50 };
 const accounts = 8;

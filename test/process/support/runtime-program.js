@@ -1,6 +1,6 @@
 /** Uses the built client and prints what it saw. It closes no store, so it exits only if nothing keeps it alive. */
 import process from 'node:process';
-import { connect } from '../../../dist/client/connect.js';
+import { connect } from '../../../dist/lib/index.js';
 
 const { servers, options, refused } = JSON.parse(process.argv[2]);
 const store = connect(servers, options);
