@@ -21,7 +21,6 @@ import type { Logger } from './base/logger.ts';
 import type { Metrics } from './server/metrics/metrics.ts';
 import type { StorageMeter } from './core/ports/meters.ts';
 import type { Certificates } from './network/sockets/certificates.ts';
-import { fitToMemory } from './server/node/cache-sizes.ts';
 import { systemClock } from './server/node/clock.ts';
 import { cpuTimes } from './server/node/cpu-times.ts';
 import { fitToDescriptors } from './server/node/descriptor-budget.ts';
@@ -39,8 +38,9 @@ const { flotillaLaunchNotice } = globalThis as { flotillaLaunchNotice?: string }
 prepareForHangUp();
 checkStandardStreams();
 hostNames.use(lookUpIsolated);
-await runCommandLine(process.argv.slice(2), (start) => {
+await runCommandLine(process.argv.slice(2), async (start) => {
   limitBufferPool();
+  const { fitToMemory } = await import('./server/node/cache-sizes.ts');
   const fitted = fitToDescriptors(start.config);
   const { config, notices } = fitToMemory(fitted.config);
   return runNode({ ...start, config, notices: [...start.notices, ...fitted.notices, ...notices] });

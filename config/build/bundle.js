@@ -51,6 +51,18 @@ const { output } = await build({
     comments: false,
     entryFileNames: '[name].js',
     chunkFileNames: 'bundle/[name].js',
+    // Left alone, the bundler makes a chunk for each set of commands that share a module, and `get` loads fifty.
+    codeSplitting: {
+      groups: [
+        {
+          name: 'command-line',
+          tags: ['$initial'],
+          test: (id) => !/[/\\](?:main|launcher)\.js$/.test(id),
+          priority: 2,
+        },
+        { name: 'client', test: /[/\\]cli[/\\]keys[/\\]run\.js$/, priority: 1 },
+      ],
+    },
   },
 });
 for (const { fileName, code } of output) writeFileSync(`${directory}/${fileName}`, inAscii(code));

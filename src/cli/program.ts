@@ -17,7 +17,7 @@ import { addLeaseCommands } from './leases/commands.ts';
 import { addQueueCommands } from './queue/commands.ts';
 import { addRestoreCommand } from './backup/restore-command.ts';
 import { addRecover } from './recover/commands.ts';
-import { loadConfiguration, type ConfigurationResult, type Flag } from '../config/configuration.ts';
+import type { ConfigurationResult, Flag } from '../config/configuration.ts';
 import { checkEncoding } from './terminal/argument-encoding.ts';
 import { reportProblems, usageExitCode } from './terminal/report.ts';
 import { oneWord } from './terminal/table.ts';
@@ -40,7 +40,7 @@ export async function runCommandLine(
   words: readonly string[],
   runNode: (start: NodeStart) => Promise<void>,
 ): Promise<void> {
-  const program = buildProgram(runNode);
+  const program = buildProgram(runNode, words[0]);
   if (words[0] === '__complete') {
     const { complete } = await import('./completion.ts');
     return void process.stdout.write(`${complete(program, words.slice(1)).join('\n')}\n`);
@@ -59,16 +59,29 @@ export async function runCommandLine(
   }
 }
 
-export function buildProgram(runNode: (start: NodeStart) => Promise<void>): Command {
+/**
+ * Scripts run the key commands in loops, and declaring all other commands would add a tenth to each run. They are
+ * therefore omitted if `commandName` is that of a key command.
+ */
+export function buildProgram(runNode: (start: NodeStart) => Promise<void>, commandName?: string): Command {
   const program = new Command('flotilla')
     .description('A strongly consistent, partitioned key-value store')
     .version(version(), '-v, --version', 'print the version')
     .exitOverride();
+  addClientCommands(program);
+  if (!program.commands.some((command) => command.name() === commandName)) addOtherCommands(program, runNode);
+  addEmbeddedCommands(program);
+  addHelp(program);
+  explainUsageErrors(program);
+  refuseDoubtfulInput(program);
+  return program;
+}
+
+function addOtherCommands(program: Command, runNode: (start: NodeStart) => Promise<void>): void {
   addInitCommands(program);
   addStart(program, runNode);
   addConfig(program);
   addDev(program);
-  addClientCommands(program);
   addEnvCommand(program);
   addImportExportCommands(program);
   addLeaseCommands(program);
@@ -83,11 +96,6 @@ export function buildProgram(runNode: (start: NodeStart) => Promise<void>): Comm
   addChaos(program);
   addRecover(program);
   addToolCommands(program);
-  addEmbeddedCommands(program);
-  addHelp(program);
-  explainUsageErrors(program);
-  refuseDoubtfulInput(program);
-  return program;
 }
 
 function explainUsageErrors(command: Command): void {
@@ -114,7 +122,7 @@ function addStart(program: Command, runNode: (start: NodeStart) => Promise<void>
     .option('--serve-duplicate', 'serve although this cluster duplicates an older one, to export its keys')
     .action(async (options: NodeOptions & { readonly serveDuplicate?: boolean }) => {
       (await import('../base/output.ts')).protectStandardStreams();
-      const loaded = configurationOf(options);
+      const loaded = await configurationOf(options);
       if (loaded.type === 'ok') await runNode({ ...loaded, servesDuplicate: options.serveDuplicate === true });
     });
 }
@@ -122,8 +130,8 @@ function addStart(program: Command, runNode: (start: NodeStart) => Promise<void>
 function addConfig(program: Command): void {
   nodeOptions(program.command('config'))
     .description('validate the configuration and print each setting with its source')
-    .action((options: NodeOptions) => {
-      const loaded = configurationOf(options);
+    .action(async (options: NodeOptions) => {
+      const loaded = await configurationOf(options);
       if (loaded.type === 'bad') return;
       for (const notice of loaded.notices) process.stderr.write(`flotilla: ${notice}\n`);
       const rows = loaded.settings.map(
@@ -369,7 +377,8 @@ function seconds(text: string): number {
 }
 
 /** A dedicated flag overrides `--set`. */
-function configurationOf(options: NodeOptions): ConfigurationResult {
+async function configurationOf(options: NodeOptions): Promise<ConfigurationResult> {
+  const { loadConfiguration } = await import('../config/configuration.ts');
   const named: [string, string, string | undefined][] = [
     ['--port', 'http.port', options.port],
     ['--host', 'http.host', options.host],

@@ -68,3 +68,14 @@ it.each(leaves(newProgram()).map((command) => [pathOf(command), command] as cons
     }
   },
 );
+
+it('gives a key command the same options and help when the other commands are omitted', () => {
+  const whole = newProgram();
+  const omitting = whole.commands.flatMap((command) => {
+    const { commands } = buildProgram(() => Promise.resolve(), command.name());
+    if (commands.length === whole.commands.length) return [];
+    expect(helpOf(commands.find((one) => one.name() === command.name())!)).toBe(helpOf(command));
+    return command.name();
+  });
+  expect(omitting).toContain('get');
+});

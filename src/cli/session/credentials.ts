@@ -1,5 +1,5 @@
 /** Finds the token and CA of a client command. A flag overrides the environment, and an empty variable is unset. */
-import { stat } from 'node:fs/promises';
+import fs from 'node:fs';
 import { isToken } from '../../api/tokens.ts';
 import type { ConnectOptions } from '../../client/connect.ts';
 import type { Environment } from '../../config/environment.ts';
@@ -39,7 +39,7 @@ export function followTokenFile(
   if (file === undefined) return () => undefined;
   const reload = async (): Promise<void> => {
     // A pipe has nothing more to read.
-    if (!(await stat(file.path)).isFile()) return;
+    if (!(await fs.promises.stat(file.path)).isFile()) return;
     const token = await readTokenFile(file.path, file.source);
     if (isToken(token)) use(token);
   };
