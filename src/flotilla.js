@@ -8,11 +8,14 @@
  * The two lines above are comments to Node and commands to the shell. They apply the settings explained in
  * `testing/node-process.ts`, which must be in place before Node starts. BusyBox has no `env -S` to do that.
  */
-import { spawnSync } from 'node:child_process';
-import { existsSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
+
+checkNodeVersion();
+
+// An import would also load the streams and promises of `node:fs`, which most commands do not need.
+const { existsSync, readdirSync, renameSync, rmSync, statSync } = process.getBuiltinModule('node:fs');
+const { createRequire, enableCompileCache } = process.getBuiltinModule('node:module');
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const dist = join(root, 'dist');
@@ -21,14 +24,31 @@ const entry = join(dist, 'main.js');
 const bundle = join(dist, 'flotilla.js');
 const bundler = join(root, 'config', 'build', 'bundle.js');
 
-checkNodeVersion();
 if (!isBuilt()) build();
+cacheCompiledCode();
 await import(pathToFileURL(existsSync(bundle) ? bundle : entry).href);
 
 /** The range is that of `engines` in package.json. */
 function checkNodeVersion() {
   if (Number.parseInt(process.versions.node) >= 26) return;
   fail(`Flotilla needs Node.js 26 or later; this is ${process.versions.node} (${process.execPath})`);
+}
+
+/**
+ * Compiling the program takes a fifth of a short command's time. Node.js checks a cached module against its source.
+ *
+ * Safety: the cache is code, so it is kept beside the program, where only those who could change the program can write.
+ * Node.js tells its versions apart, but V8 may crash on the cache of another build, so each binary has its own folder.
+ */
+function cacheCompiledCode() {
+  try {
+    // The owner could not remove a folder that root has created.
+    if (process.geteuid !== undefined && process.geteuid() !== statSync(dist).uid) return;
+    const { size, mtimeMs } = statSync(process.execPath);
+    enableCompileCache(join(dist, 'cache', `${size}-${Math.floor(mtimeMs / 1000)}`));
+  } catch {
+    // A missing cache only costs time.
+  }
 }
 
 /** True when every source has an output at least as new. Without sources or a compiler, any build counts. */
@@ -75,6 +95,7 @@ function build() {
 }
 
 function runNode(words) {
+  const { spawnSync } = process.getBuiltinModule('node:child_process');
   return spawnSync(process.execPath, words, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'inherit'] });
 }
 

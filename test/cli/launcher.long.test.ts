@@ -155,6 +155,43 @@ describe('the launcher', () => {
   });
 });
 
+describe('the compile cache', () => {
+  /** Runs a program that prints the directory of its cache. `preload` runs before the launcher. */
+  function cacheDirectory(preload = ''): string {
+    const { NODE_COMPILE_CACHE: _, ...env } = process.env;
+    const words = ['--import', `data:text/javascript,${preload}`, join(project, 'src', 'flotilla.js')];
+    const { status, stdout } = spawnSync(process.execPath, words, { env, encoding: 'utf8' });
+    expect(status).toBe(0);
+    return stdout;
+  }
+  beforeEach(() => {
+    source('main.ts', `process.stdout.write(process.getBuiltinModule('module').getCompileCacheDir() ?? 'none');\n`);
+  });
+
+  it('is beside the program, and separate for each binary of Node.js', () => {
+    const own = cacheDirectory();
+    expect(own).toContain(join(project, 'dist', 'cache'));
+    expect(readdirSync(own)).toHaveLength(1);
+    expect(cacheDirectory()).toBe(own);
+    const other = cacheDirectory('process.execPath = process.argv[1]');
+    expect(other).toContain(join(project, 'dist', 'cache'));
+    expect(other).not.toBe(own);
+  });
+
+  it("is not created in another user's package", () => {
+    expect(cacheDirectory('process.geteuid = () => 54321')).toBe('none');
+    expect(existsSync(join(project, 'dist', 'cache'))).toBe(false);
+  });
+
+  it('is not needed', () => {
+    mkdirSync(join(project, 'dist'));
+    writeFileSync(join(project, 'dist', 'cache'), 'not a folder');
+    writeFileSync(join(project, 'dist', 'main.js'), readFileSync(join(project, 'src', 'main.ts')));
+    rmSync(join(project, 'node_modules'), { recursive: true });
+    expect(cacheDirectory()).toBe('none');
+  });
+});
+
 it('started by itself, it gives Node the flags and variables with which nodes run', () => {
   chmodSync(join(project, 'src', 'flotilla.js'), 0o755);
   const names = JSON.stringify(Object.keys(nodeEnvironment));
