@@ -5,8 +5,11 @@ import { binaryPageType } from '../../../src/api/binary-page.ts';
 import { problem } from '../../../src/api/errors.ts';
 import type { ResponseBody } from '../../../src/api/schemas.ts';
 import { Caller } from '../../../src/client/calls/caller.ts';
-import { connect, type ScanEntry, type ScanOptions, type Store } from '../../../src/client/connect.ts';
+import type { Refusal } from '../../../src/client/calls/responses.ts';
+import { connect, type ScanEntry, type ScanOptions } from '../../../src/client/connect.ts';
+import { createTransport } from '../../../src/client/http/tls.ts';
 import { formatCursor } from '../../../src/client/keys/page.ts';
+import { Store } from '../../../src/client/store.ts';
 import { expectJson } from '../../server/http/expect-response.ts';
 import { send } from '../../server/http/http-client.ts';
 import { startFront } from '../../server/http/start-front.ts';
@@ -22,9 +25,16 @@ function closing<Open extends { close(): Promise<void> }>(open: Open): Open {
   return open;
 }
 
-async function stubbed(script: Script) {
+const asServer = (url: string): Store => connect(url);
+
+function asEmbedded(url: string): Store {
+  const transport = { ...createTransport(false, undefined), explain: (refused: Refusal) => refused };
+  return new Store({ servers: [url], connectionsPerNode: 4, failFast: false, timeoutMs: undefined, transport });
+}
+
+async function stubbed(script: Script, connectTo = asServer) {
   const node = closing(await startStub(script));
-  return { node, store: closing(connect(node.url)) };
+  return { node, store: closing(connectTo(node.url)) };
 }
 
 async function all(store: Store, options: ScanOptions = {}): Promise<object[]> {
@@ -97,7 +107,10 @@ describe('the pages of a long scan', () => {
   }
 
   /** The limits of the first requests to a node with endless keys. */
-  async function limitsOf(options: ScanOptions, { valueBytes = 1, scanKeysMax = 10_000 } = {}): Promise<number[]> {
+  async function limitsOf(
+    options: ScanOptions,
+    { valueBytes = 1, scanKeysMax = 10_000, connectTo = asServer } = {},
+  ): Promise<number[]> {
     const item = { key: 'k', value: 'v'.repeat(valueBytes), revision: 1, etag: '"1-1"' };
     const limits: number[] = [];
     const { store } = await stubbed(({ url }) => {
@@ -105,7 +118,7 @@ describe('the pages of a long scan', () => {
       limits.push(limit);
       if (limit > scanKeysMax) return tooMany(scanKeysMax);
       return ok({ items: Array(limit).fill(item), cursor: limits.length < 6 ? 'more' : undefined });
-    });
+    }, connectTo);
     await all(store, options);
     return limits;
   }
@@ -114,6 +127,11 @@ describe('the pages of a long scan', () => {
     expect(await limitsOf({})).toEqual([100, 1000, 2000, 4000, 8000, 10_000]);
     expect(await limitsOf({}, { valueBytes: 1000 })).toEqual([100, 1000, 1006, 1006, 1006, 1006]);
     expect(await limitsOf({}, { valueBytes: 11_000 })).toEqual(Array(6).fill(100));
+  });
+
+  it('stay at 1,000 items in an embedded store, unless the application sets a size', async () => {
+    expect(await limitsOf({}, { connectTo: asEmbedded })).toEqual([100, 1000, 1000, 1000, 1000, 1000]);
+    expect(await limitsOf({ pageSize: 2000 }, { connectTo: asEmbedded })).toEqual(Array(6).fill(2000));
   });
 
   it('keep a size that the application has set, and its limit', async () => {
