@@ -26,8 +26,16 @@ export async function bundleLibrary(directory) {
     platform: 'node',
     external: (id, importer) => importer !== undefined && !id.startsWith('.') && !isAbsolute(id),
     plugins: [builtinsWithoutImports()],
-    // The chunks stay two levels below the package, because some modules find its files by their own URL.
-    output: { dir: `${directory}/lib`, format: 'esm', comments: false, chunkFileNames: 'part-[name].js' },
+    output: {
+      // The chunks stay two levels below the package, because some modules find its files by their own URL.
+      dir: `${directory}/lib`,
+      format: 'esm',
+      comments: false,
+      chunkFileNames: 'part-[name].js',
+      // An install may replace the package before a chunk is loaded on demand. A name such as `t` could then be linked
+      // to another function of the chunks that are already loaded.
+      minifyInternalExports: false,
+    },
     logLevel: 'warn',
   });
 }

@@ -77,7 +77,9 @@ it.each([
     const cwd = installCopy();
     const install = (build: string): void => {
       rmSync(join(cwd, 'dist'), { recursive: true });
-      cpSync(join(directoryOf(build), 'dist'), join(cwd, 'dist'), { recursive: true });
+      for (const path of ['dist', 'package.json']) {
+        cpSync(join(directoryOf(build), path), join(cwd, path), { recursive: true });
+      }
     };
     install(one);
     const heir = await startShared(directory, { cwd });
