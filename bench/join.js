@@ -5,8 +5,8 @@
  *       [--settings JSON] [--out FILE]
  *
  * Fills a cluster that was created with `auto`. The callers of one client then overwrite random keys without a pause,
- * and a fourth node joins. `auto` would wait ten minutes for a single node, so the benchmark sets the count to 16, as an
- * operator would. Both times count from that request, which starts the first split.
+ * and a fourth node joins. `auto` would wait for ten minutes and for lasting load, so the benchmark sets the count to 16,
+ * as an operator would. Both times count from that request, which starts the first split.
  *
  * A replica counts once it votes. The node holds its share when there are 16 partitions, and it has a quarter of all
  * replicas, rounded down. As in the cluster's own plans, those of the metadata group count too.
