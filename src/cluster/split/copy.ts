@@ -1,6 +1,8 @@
 /**
  * One attempt to fill a child through its log, while the parent keeps serving. It reads the rows that exist when it
  * begins, and sends each row that an entry changes meanwhile. It works in rounds, whose loads are in flight together.
+ * A round takes a portion of the scan and a portion of the backlog of changed rows. Only the scan is paced by
+ * `placement.moveBytesPerSecondMax`.
  *
  * Safety: changes are observed from the moment at which the scan begins. The child applies loads in the order of their
  * numbers, and no change is taken between reading rows and numbering them. So the last load of a row is its latest

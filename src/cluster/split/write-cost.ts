@@ -1,6 +1,9 @@
 /**
  * Estimates what a write adds to a copy, if its conditions hold. The size of its command says little about that: a touch
  * rewrites a stored value, and an idempotency record holds every value that its request has read.
+ *
+ * Besides the writes to moving keys, grants of leases and writes with an idempotency record have a cost, because the
+ * child inherits those rows. Renewals, the ends of leases and the steps that unlock keys always pass the meter.
  */
 import { requestOf, type DecodedCommand } from '../../core/kv/command.ts';
 import type { Operation } from '../../core/kv/commands/operation.ts';

@@ -156,7 +156,10 @@ function commandStart(body: Buffer): number {
   return commandHeaderBytes + 1 + body.readUInt8(commandHeaderBytes) + dedupDigestBytes;
 }
 
-/** Whether an encoded command is a step of a split. Its leader bounds how many are in flight. */
+/**
+ * Whether an encoded command is a step of a split. Its leader bounds how many are in flight. They bypass the limits on
+ * writes in flight, because clients can keep those limits exhausted.
+ */
 export function isSplitStep(body: Buffer): boolean {
   return body[1] === 0 && body[commandHeaderBytes] === splitCodec.code;
 }

@@ -1,4 +1,4 @@
-/** Seeded bugs in splits. Each breaks one rule of docs/internals/splits.md. */
+/** Seeded bugs in splits. Each breaks one rule of the protocol that docs/internals/splits.md explains. */
 import type { Edit, Mutant } from './patch.ts';
 
 function bug(description: string, ...edits: readonly Edit[]): Mutant & { readonly storyOnly: true } {

@@ -133,7 +133,13 @@ export class Splits {
     return planned;
   }
 
-  /** Asks the parent to abandon the split. Returns it with its phase afterwards, which is `copy` if that is unknown. */
+  /**
+   * Asks the parent to abandon the split. Returns it with its phase afterwards, which is `copy` if that is unknown.
+   *
+   * The request is not stored. If the parent's leader dies, the call goes to the next one, which may first commit
+   * `narrow`, even if no other follower had received it. The operator is then told that it is too late. After an
+   * unknown outcome, the operator must check and cancel again.
+   */
   async cancel(record: SplitRecord, deadlineAt: number): Promise<SplitRecord> {
     if (record.phase !== 'copy') return record;
     const status = await this.#ports.splitHost.cancel(record, deadlineAt);

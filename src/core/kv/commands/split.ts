@@ -46,7 +46,10 @@ export const split: CommandSpec<SplitCommand, SplitResult> = {
   apply: (entry, command) => ({ type: 'split', accepted: take(entry, command), revision: entry.revision }),
 };
 
-/** Safety: an intent stays in the parent, so its transaction could neither lock nor write a key of the child. */
+/**
+ * Safety: an intent stays in the parent, so its transaction could neither lock nor write a key of the child. Commit
+ * records stay there too, because transaction ids name the parent.
+ */
 export function locksKeyIn(transactions: ReadonlyTransactionTable, range: HashRange): boolean {
   for (const [name] of transactions.locks()) if (containsKey(range, Buffer.from(name, 'latin1'))) return true;
   return false;
