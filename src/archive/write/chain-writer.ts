@@ -3,7 +3,8 @@
  * position, stores that unless it is empty, and replaces the marker. A base is written beside the rounds.
  *
  * Safety: the marker is the only state that a round relies on, and it is written after the file that it names. So a
- * crash or a second process leaves at worst a short branch of the chain, each of whose points is right.
+ * crash or a second process leaves at worst a short branch of the chain, each of whose points is right. The marker also
+ * reveals the loss of the newest file, which no other file names.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { BackupHeader, BackupRecord } from '../../api/backup/format.ts';

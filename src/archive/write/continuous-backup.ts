@@ -112,7 +112,11 @@ export class ContinuousBackup implements BackupFollower {
     return last.isStored && this.#writer?.isIntact === true;
   }
 
-  /** Tries again after a broken chain, which a base replaces, and as long as deletions free space. */
+  /**
+   * A program that runs only for moments could exit before every background check, and extend a broken chain for good.
+   * So this checks the chain before it reports success. It tries again after a broken chain, which a base replaces, and
+   * as long as deletions free space.
+   */
   async #checkedPoint(): Promise<Date> {
     let failedChecks = 0;
     while (failedChecks < failedChecksMax) {

@@ -16,7 +16,11 @@ import { deletion, type ChangesUnknown, type LogMark, type BackupPage, type Back
 
 export interface ChangeSources {
   readonly held: HeldState;
-  /** The writes of the committed, unfinished shares that the cut has applied to its view. */
+  /**
+   * The writes of the committed, unfinished shares that the cut has applied to its view. Their keys count as changed.
+   * The entries that finish those shares come after the cut, so the increment would otherwise have half of a
+   * transaction.
+   */
   readonly amendments: readonly StateWrite[];
   /** Whether the view has keys with a TTL. */
   readonly hasExpiring: boolean;

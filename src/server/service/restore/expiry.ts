@@ -1,4 +1,7 @@
-/** Counts the time since a backup against the TTLs of its keys, and omits the keys that have expired. */
+/**
+ * Counts the time since a backup against the TTLs of its keys, and omits the keys that have expired. It uses wall
+ * clocks, because the two clusters share no log time.
+ */
 import { clockProblem, remainingTtlMs } from '../../../api/backup/elapsed-time.ts';
 import type { BackupHeader } from '../../../api/backup/format.ts';
 import type { Clock } from '../../../base/clock.ts';
