@@ -1,6 +1,7 @@
 /**
  * Reads a range of a LevelDB in chunks, without verifying them. Most of its cost is classic-level's: every Buffer that it
- * returns has memory of its own, even an empty one, and costs several times as much as a string.
+ * returns has memory of its own, even an empty one, and costs several times as much as a string. Keys are therefore
+ * read as strings, until one is not UTF-8.
  */
 import { isUtf8 } from 'node:buffer';
 import type { ClassicLevel } from 'classic-level';

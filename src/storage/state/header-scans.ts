@@ -1,6 +1,6 @@
 /**
  * Scans one state's keys for their headers. While the header cache holds them all, the database returns only the keys,
- * which takes a fraction of the time.
+ * which takes a fraction of the time. Listings of keys, counts, prefix deletes and `flotilla du` read in this way.
  *
  * Safety: a scan shows the state at its start, but the cache shows the present. Each scan therefore records the writes
  * to its range, with the headers that they replace. Its table blocks are verified like those of any other scan.
@@ -45,7 +45,10 @@ export class HeaderScans {
     return this.#open.size > 0;
   }
 
-  /** A read of keys alone cannot be bounded in bytes, so a range of large values is read with them. */
+  /**
+   * LevelDB passes over the values on disk even when it returns only keys, and such a read cannot be bounded in bytes.
+   * So a range whose values may exceed about 8 MiB is read with them.
+   */
   maySkipValues(range: NameBounds & { readonly reverse: boolean }, limit: number): boolean {
     return this.#state.headers.holdsAll(this.#state.cacheGroup) && this.#spans.hasSmallValues(range, limit);
   }
