@@ -61,7 +61,7 @@ export async function runCommandLine(
 
 /**
  * Scripts run the key commands in loops, and declaring all other commands would add a tenth to each run. They are
- * therefore omitted if `commandName` is that of a key command.
+ * therefore omitted if `commandName` is that of a key command, which then loads no settings either.
  */
 export function buildProgram(runNode: (start: NodeStart) => Promise<void>, commandName?: string): Command {
   const program = new Command('flotilla')

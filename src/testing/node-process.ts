@@ -49,6 +49,7 @@ interface Run {
  * times a second on several threads, which starved the rest of the machine.
  *
  * The young generation is twice its default size (MiB per semi-space), so a put's garbage is dead when it is collected.
+ * 64 MiB would use too much memory during moves and floods of requests.
  */
 export const nodeFlags = ['--heap-growing-percent=100', '--max-semi-space-size=32'];
 

@@ -5,7 +5,10 @@ import { FlotillaError } from '../flotilla-error.ts';
 import type { Content, Key } from '../options.ts';
 import { bytesOf, jsonBytes } from '../calls/request-parts.ts';
 
-/** Not enumerable, or `structuredClone` would refuse an item and deep equality would count it. */
+/**
+ * Not enumerable, or `structuredClone` would refuse an item and deep equality would count it. An inherited `toJSON`
+ * would be cheaper than one on each item, but strict deep equality would notice the prototype.
+ */
 const hidden = { writable: true, configurable: true };
 const itemJson = { ...hidden, value: toJSON };
 const valueJson = { ...hidden, value: valueToJSON };

@@ -1,4 +1,7 @@
-/** Decides which followers a leader tells of a commit at once (`core/raft/leader.ts`): those that watch its keys. */
+/**
+ * Decides which followers a leader tells of a commit at once (`core/raft/leader.ts`): those that watch its keys. A
+ * watch that polled the leader instead would cost over a third of the write throughput.
+ */
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { Raft } from '../../core/raft/raft.ts';
 import type { ReplicaId } from '../../core/raft/types.ts';

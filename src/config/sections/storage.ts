@@ -50,6 +50,7 @@ export const storage = section(description, {
     description: 'Size of one write batch. At least `limits.commandBytesMax`.',
   }),
   writeBufferBytes: bytes({
+    // A smaller memtable improves tail latency, but lowers throughput.
     default: 24 * MiB,
     range: [MiB, GiB],
     description: "LevelDB's memtable. A larger one is flushed less often, but slows startup.",
@@ -64,7 +65,7 @@ export const storage = section(description, {
   }),
   blockBytes: bytes({
     // LevelDB makes two system calls per block written. At its default of 4 KiB, these are most of a put's system
-    // calls.
+    // calls. A cold get from a mapped table reads as much with either size.
     default: 32 * KiB,
     range: [KiB, MiB],
     description: 'Size of a table block, the unit of reads and checksums.',

@@ -1,4 +1,9 @@
-/** Combines single puts and deletes into one batch command. */
+/**
+ * Combines single puts and deletes into one batch command.
+ *
+ * Each transaction has an entry of its own. Its cost lies in its keys and its retry record, which a shared entry would
+ * keep. With many partitions, a leader also rarely has several steps of transactions to propose in one turn.
+ */
 import { commandHeaderBytes, commandVersion } from './command.ts';
 import { batchCode } from './commands/batch.ts';
 import { remove } from './commands/delete.ts';

@@ -7,7 +7,7 @@
  *
  * Each node announces the start of a compaction, and its peers record their position in their own cycles. Of the nodes
  * that are in step, the one with the highest name moves to the middle of the widest gap between the others. The next
- * one follows a cycle later.
+ * one follows a cycle later. Staggering by the clock instead would double the bytes written.
  *
  * Only performance depends on this. A lost or late announcement costs one cycle.
  */

@@ -97,6 +97,7 @@ async function openLevel(options: LevelDatabaseOptions, maxOpenFiles: number): P
   if (!options.mayCreate && !fs.existsSync(path.join(directory, 'CURRENT'))) {
     throw new StorageCorruption(`${directory} held a database and holds none now`);
   }
+  // LevelDB's log is not preallocated, because that would double the bytes written.
   const level = new ClassicLevel<Buffer, Buffer>(directory, {
     keyEncoding: 'buffer',
     valueEncoding: 'buffer',

@@ -186,7 +186,8 @@ export class GroupValues {
 
   /**
    * Adds the writes to a batch whose last change has the ordinal `batchEnd`, and returns the bytes added. Omits a value
-   * that a later change in the batch overwrites: the batch is atomic, so that value could never be read.
+   * that a later change in the batch overwrites: the batch is atomic, so that value could never be read. The rows of
+   * system tables are not omitted in this way, because that would save very little CPU time.
    */
   encode(change: StagedValues, batchEnd: number, batch: DatabaseBatch, scratch: Scratch): number {
     const { ordinal, area } = change;

@@ -2,7 +2,8 @@
  * Runs the background passes over a node's keys, one group at a time:
  *
  * - It warms the header cache and the counts after a start or a snapshot install. Otherwise nearly every write would
- *   need a database lookup until each key had been written once; `header-cache.ts` describes the cost.
+ *   need a database lookup until each key had been written once; `header-cache.ts` describes the cost. Saving the cache
+ *   would not help after a crash, and filling it before the node serves would delay every start.
  * - It warms all groups again once a cache that had overflowed has space.
  * - It divides the spans of the counts that writes have enlarged.
  *

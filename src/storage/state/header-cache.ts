@@ -7,7 +7,7 @@
  * two buckets of 16 slots, and the key goes into the emptier one. If both are full, a resident key moves to its
  * alternate bucket. Evictions therefore start only at 97% load (M. Mitzenmacher, "The power of two choices in
  * randomized load balancing", 1996; R. Pagh and F. Rodler, "Cuckoo hashing", 2001). The table starts small and doubles
- * in place.
+ * in place. It keeps its largest size until the next start.
  *
  * Only live keys count towards that load. An entry says that a key is absent only where a miss would not prove it, and
  * such entries are dropped as soon as their bucket is full.

@@ -146,7 +146,10 @@ export class KeyIndex {
     }
   }
 
-  /** Whether a long page may be adopted although it is the first listing of its region. */
+  /**
+   * Whether a long page may be adopted although it is the first listing of its region. A single long scan thus leaves
+   * half of the index to other listings.
+   */
   get isHalfEmpty(): boolean {
     return this.#budget.bytes < this.#budget.bytesMax / 2;
   }

@@ -2,6 +2,10 @@
  * Reads records on pool threads and discards them, so that the synchronous get that follows finds them in the kernel's
  * page cache. A get that reads the disk blocks the event loop, and with it every group's heartbeats.
  *
+ * System tables, such as idempotency records and leases, are not prefetched. A new leader therefore loads its leases
+ * with a scan, and does not look up each one. Nor are the keys of sweeps and lease cleanups prefetched on the leader,
+ * or the older versions of a key that block verification reads when its header is not cached.
+ *
  * Safety: no result or error of a prefetch leaves this file. A record may be overwritten while it is read, and its
  * blocks are not verified. The synchronous get alone decides what a request sees, and reports corruption.
  */

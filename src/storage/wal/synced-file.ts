@@ -128,7 +128,10 @@ export class SyncedFile {
     }
   }
 
-  /** Uses callbacks, because several promises per log batch add measurably to the cost of a put. */
+  /**
+   * Writes on a pool thread. The main thread and io_uring are slower, and polling occupies a core. Uses callbacks,
+   * because several promises per log batch add measurably to the cost of a put.
+   */
   #write(bytes: Buffer, from: number, to: number, position = from): Promise<void> {
     return new Promise((resolve, reject) => {
       fs.write(this.#file, bytes, from, to - from, position, (error, count) => {
