@@ -29,6 +29,7 @@ export class HostSocket {
   /** Listens before the node starts, so that other stores wait for this one instead of contending. Never throws. */
   constructor(directory: string, { role, isStandIn }: ThreadData) {
     this.#directory = directory;
+    // A new name, because a host that is still closing would otherwise remove its successor's socket.
     const name = `host-${randomBytes(6).toString('hex')}`;
     this.#host = {
       pid: process.pid,

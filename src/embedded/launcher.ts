@@ -1,7 +1,8 @@
 /**
  * The entry of the node's thread. It runs `worker.ts`, which the build has bundled into one script, with V8's code cache
  * of an earlier run. Compiling would otherwise take much of the time of an `open`. Because the script is read at once,
- * an install that replaces the package cannot break a running node.
+ * an install that replaces the package cannot break a running node. A module in the script runs only when it is
+ * imported, and Express only at the first request outside the fast path, such as for a watch.
  *
  * Safety: the cache is code, so it is kept beside the script, where only those who could change the script can write.
  * V8 checks neither the source nor the cache's bytes, and crashes on the cache of another build of the same V8 version.

@@ -27,7 +27,7 @@ export interface ThreadData extends Opening {
   readonly isTakeover: boolean;
   /**
    * The store has been the guest of another process that did not pass `shared`. That application cannot be a guest, so
-   * the store makes way when it returns.
+   * the store makes way when it returns. Otherwise a script with a watch would keep it from restarting.
    */
   readonly isStandIn?: boolean;
   /** In a takeover, the only store that the thread may run. */

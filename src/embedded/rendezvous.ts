@@ -4,7 +4,7 @@
  *     embedded/run/host.json            names the host, which holds the directory's lock
  *     embedded/run/host-ID.sock         its HTTP socket
  *     embedded/run/host-ID-guests.sock  see `handover.ts`
- *     embedded/run/host-ID-turnN.sock   see `turn.ts`
+ *     embedded/run/host-ID-turnN.sock   see `host-turn.ts`
  *     embedded/run/wanted               asks a command or stand-in that is the host to make way for an application
  *     embedded/run/ID.{leases,sock}     see `lease-journal.ts`
  *

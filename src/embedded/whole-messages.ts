@@ -2,6 +2,9 @@
  * Sends a small request to the store's own thread, and its response back, as one message each. That saves two streams
  * and the framing, which take more CPU time than a read itself. Either end may use the connection's bytes instead, so
  * large, streamed and unusual exchanges are plain HTTP, with its flow control.
+ *
+ * A request enters the server's fast path where that has finished reading, and so passes the same checks and handlers
+ * as any request. Closing the port aborts it, as closing a socket does.
  */
 import type { IncomingHttpHeaders } from 'node:http';
 import type { WholeSender, WholeReceiver } from '../client/http/exchange.ts';
