@@ -2,7 +2,8 @@
  * Clears or retries any number of jobs, in several transactions. A job that moves meanwhile may be left out.
  *
  * Safety: a listing only proposes jobs. Each transaction reads their state keys again, and selects by what it has read
- * and by the time after that read. Its commit compares those keys.
+ * and by the time after that read. Its commit compares those keys. It cannot compare the time, so a delayed job that
+ * becomes due while its deletion is in flight is still deleted, unless a worker claims it first.
  */
 import { rangesMax, operationsMax } from '../../../api/limits.ts';
 import { FlotillaError, hasCode } from '../../../client/flotilla-error.ts';

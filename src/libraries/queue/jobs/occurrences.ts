@@ -1,6 +1,8 @@
 /**
  * A schedule always has exactly one job: its next or current occurrence. The transaction that ends that job adds the
  * next one. So no process keeps a timer, occurrences never overlap, and after downtime there is one to catch up on.
+ * If the job is running, `unschedule` only marks the schedule's key, and the end of the attempt deletes it. A new
+ * schedule of that name therefore cannot overlap with the job.
  *
  * Safety: every transaction that adds an occurrence reads and writes the schedule's key, so only one of them commits.
  */
