@@ -117,7 +117,7 @@ export async function released(operations: BatchOperation[], transaction: Transa
   await store.txn({ then: [{ op: 'delete', key: 'k', ifMatch: '*' }] });
 }
 
-/** The break that `older-upgrades.md` lists, and its fix. */
+/** The results of a batch are no tuple, so a caller that needs one names the elements. */
 export async function tuples(report: (pair: [BatchResult, BatchResult, ...BatchResult[]]) => void): Promise<void> {
   const results = await store.batch([put, get]);
   // @ts-expect-error The results are an array.
