@@ -2,6 +2,7 @@
  * Follows the splits in the entries that replicas apply. It keeps the true partition map, tells the other checkers which
  * partition a key belongs to, and checks that a child opens with exactly what its parent gave up. A parent's log
  * must either narrow or abandon, never both, and the directory and the operator must learn only what it has decided.
+ * So a cancel is acknowledged, and a child is removed, only after the parent's log has abandoned it.
  */
 import { LiveMap } from '../../cluster/map/live-map.ts';
 import type { PartitionMap } from '../../cluster/map/partition-map.ts';

@@ -27,6 +27,7 @@ export const lastingFaults = {
   down: ({ node }) => node.kill(),
   /** It cannot connect to its peers, but they can connect to it. */
   mute: (context) => oneWay(context, (peer) => [context.node.nodeId, peer]),
+  /** Its peers cannot connect to it, but it can connect to them. */
   deaf: (context) => oneWay(context, (peer) => [peer, context.node.nodeId]),
   /** Only the link to one peer is cut. */
   cut: ({ sockets, random, node, others }) => {
@@ -42,10 +43,12 @@ export const lastingFaults = {
       if (sendsSlowly) sockets.wire(node.nodeId, nodeId).bytesPerSecond = thinBytesPerSecond;
     }
   },
+  /** Its round trips take longer. */
   slow: ({ simulation, sockets, random, node }) => {
     const extraMs = random.between(200, 800);
     for (const { nodeId } of simulation.nodes) sockets.wire(node.nodeId, nodeId).extraMs = extraMs;
   },
+  /** It freezes for some seconds, again and again. */
   freezing: ({ simulation, random, node, isOver }) => {
     const { scheduler } = simulation.world;
     const frozenMs = random.between(1000, 5000);

@@ -1,7 +1,16 @@
 /**
  * A lasting fault, as in TigerBeetle's simulator. Once the random faults are over, one node gets a fault that stays. The
  * other nodes are a healthy core with a quorum of every group, and the clients keep writing. The cluster must serve and
- * heal all the same, and tell the truth about the failures that it would survive.
+ * heal all the same, and tell the truth about the failures that it would survive. An operator may meanwhile add a node,
+ * drain one, cancel that drain, or split a partition. The checks are:
+ *
+ * - Every partition accepts a write through the core, again and again (`service-probe.ts`).
+ * - Every repair, move, drain, split and scrub that the core allows ends (`pending-work.ts`).
+ * - A value that needs several seconds on a thin link arrives (`large-value.ts`).
+ * - When the status of any node says that a node may fail, a random node of the core is killed. Every partition must go
+ *   on serving, without time for a snapshot (`may-fail.ts`).
+ *
+ * The fault is then healed, and the usual checks follow.
  */
 import { assert } from '../../base/assert.ts';
 import type { ClusterChange } from '../../cluster/admin/change-types.ts';

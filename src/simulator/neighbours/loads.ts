@@ -40,15 +40,18 @@ const longTtlMs = 3_600_000;
 const shortTtlMs = 1000;
 
 export const loads = {
+  /** Revokes many leases at once. */
   async revoke({ send, scale }) {
     const leases = await leaseEach(send, keysOf('revoked/', 1000 * scale), () => longTtlMs);
     const task: Load['task'] = (sendAs, caller) => sendAs(calls.revoke(leases[caller] as LeaseId));
     return { clients: 20, callers: leases.length, isBurst: true, task };
   },
+  /** Keeps a few sets of large values in flight. */
   large({ scale }) {
     const value = Buffer.alloc(Math.ceil(largeBytes * scale));
     return { clients: 1, callers: largeCallers, task: (send, caller) => send(calls.set(`large/${caller}`, value)) };
   },
+  /** Keeps many small sets in flight. */
   small: ({ random, scale }) => ({
     clients: 16,
     callers: Math.ceil(2048 * scale),
@@ -61,6 +64,7 @@ export const loads = {
   }),
   scan: () => ({ clients: 8, callers: 16, task: (send) => send(calls.scan('item/', itemCount)) }),
   count: () => ({ clients: 8, callers: 16, task: (send) => send(calls.count('item/')) }),
+  /** Starts many clients at once, each with a lease and five mirrors. */
   start: ({ random, scale, onWatch }) => ({
     clients: 100,
     callers: Math.ceil(100 * scale),
@@ -75,11 +79,13 @@ export const loads = {
     await fill(send, keysOf('deleted/', deletedKeys * scale));
     return { clients: 1, callers: 1, isBurst: true, task: (sendAs) => sendAs(calls.deletePrefix('deleted/')) };
   },
+  /** Keeps many gets and sets of one key in flight. */
   hot: ({ random, scale }) => ({
     clients: 64,
     callers: Math.ceil(512 * scale),
     task: (send) => send(random.chance(0.5) ? calls.get('item/0000') : calls.set('item/0000')),
   }),
+  /** Lets many keys and leases expire at once. */
   async expiry({ scheduler, send, scale }) {
     const expiresAt = scheduler.now() + Math.max(2 * shortTtlMs, 10_000 * scale);
     const leftMs = (): number => Math.max(shortTtlMs, Math.ceil(expiresAt - scheduler.now()));

@@ -1,4 +1,13 @@
-/** A heavy load beside a light caller, the neighbour, on healthy nodes. The load must not hurt the neighbour. */
+/**
+ * A heavy load beside a light caller, the neighbour, on healthy nodes. The neighbour gets, sets and renews a lease. The
+ * heavy callers, and the medium ones that run beside every load, retry at once. The checks are:
+ *
+ * - No leadership changes, not even by a transfer.
+ * - No call of the neighbour fails, or takes longer than `loadedMsMax`.
+ * - No caller starves. Within `loadMsMax`, every heavy and medium caller completes a task that it began while the
+ *   queues were full, or its part of a burst.
+ * - Within `recoveryMsMax` after the load, the queues are empty, and the neighbour's calls take at most `normalMsMax`.
+ */
 import { assert } from '../../base/assert.ts';
 import { defaults } from '../../config/config.ts';
 import type { LeaseId } from '../../core/kv/leases.ts';

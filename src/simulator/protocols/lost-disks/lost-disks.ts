@@ -32,6 +32,7 @@ const watchedMs = 5000;
 export const lostDisks: Protocol = {
   seedShare: 0.6,
   suits: ({ clusterChangeEveryMs, reserve }) => clusterChangeEveryMs > 0 && reserve > 0,
+  // Only in these seeds do nodes listen for an existing cluster before they bootstrap.
   configure: (config) => ({
     ...config,
     limits: { ...config.limits, bootstrapWaitMs: defaults.limits.bootstrapWaitMs },
