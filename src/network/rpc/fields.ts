@@ -1,4 +1,15 @@
-/** The parts that the schemas of peer calls share. Import them as `field`, beside Valibot's `v`. */
+/**
+ * The parts that the schemas of peer calls share. Import them as `field`, beside Valibot's `v`.
+ *
+ * | Field                        | If it is absent        | If it is malformed     |
+ * |------------------------------|------------------------|------------------------|
+ * | `field.count`                | the message is refused | the message is refused |
+ * | `v.optional(field.count)`    | undefined              | the message is refused |
+ * | `field.lenient(field.count)` | undefined              | undefined              |
+ * | `field.flag`                 | false                  | false                  |
+ *
+ * Put `v.fallback` outside `v.pipe`: inside, the fallback of an absent field skips the rest of the pipe.
+ */
 import * as v from 'valibot';
 import { isCount, isFields, type Fields } from '../../base/shapes.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
