@@ -100,6 +100,7 @@ export class LaggingFollower {
     const entryBytes = lagBytes / (log.lastIndex() - index);
     const bytesMax = Math.min(space.diskBytesMax, lagBytes === 0 ? Infinity : heldEntriesMax * entryBytes);
     if (lagBytes > Math.min(bytesMax, this.#lagBytesMax(view))) return this.#outrun(nowMs, lagBytes);
+    // The budget is at most half of what may be held, because writes whose time runs out pass the meter and exceed it.
     const ceilingBytes = this.#ceilingBytes(view, lagBytes, Math.min(space.budgetBytes, bytesMax / 2));
     return { type: 'log', index, allowanceBytes: ceilingBytes - lagBytes };
   }

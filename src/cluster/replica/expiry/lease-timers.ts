@@ -36,6 +36,7 @@ const retryMs = 1000;
 const auditIntervalMs = 30_000;
 /** After pruning, the pause is this many times as long as the run. */
 const pruneRestFactor = 50;
+/** One tick hands the node at most `limitFactor` batches of this size. In a mass expiry, the other leases end later. */
 const batchRecordsMax = 256;
 const pageRows = 256;
 
