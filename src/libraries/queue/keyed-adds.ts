@@ -1,6 +1,6 @@
 /**
  * Commits the concurrent `add` calls for one key in the order in which they were made. They would conflict on the tail
- * of its line, so they take turns, and those that have waited share a transaction.
+ * of its line, so they take turns. Those that have waited share a transaction if they have the same timeout and signal.
  *
  * Safety: a call is either waiting or being committed. Only a waiting one is ended here by its deadline or signal, and
  * it is then never sent. The others get their outcome from the store.
