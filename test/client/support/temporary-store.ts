@@ -5,7 +5,7 @@ import { open, type Store } from '../../../src/embedded/open.ts';
 export function useTemporaryStore(onOpen: (store: Store) => unknown): void {
   beforeAll(async () => {
     const store = await open(undefined, { temporary: true, timeoutMs: 30_000 });
-    onOpen(store);
+    await onOpen(store);
     return () => store.close();
   });
 }
