@@ -1,7 +1,7 @@
 /**
  * Counts the keys of a range. It adds up the spans that lie within the range and have no expired key, and reads the
  * parts between them, which usually are its two ends. What it has read becomes new spans, so a repeated count reads
- * nothing. Only a range in the middle of one span must be counted twice for that.
+ * nothing.
  *
  * Safety: a step adds up its spans and asks its surveys in one turn, so it shows the state at one moment.
  */
@@ -17,7 +17,7 @@ import {
   type CountedSpans,
 } from './counted-spans.ts';
 import type { HeaderScans } from './header-scans.ts';
-import { KeySurvey, readHeaders, type SurveyedKeys, type SurveyRequest } from './key-survey.ts';
+import { KeySurvey, type SurveyedKeys, type SurveyRequest } from './key-survey.ts';
 import { keyOfOverlay, type NameBounds } from './overlay.ts';
 import { namesOf } from './named-ranges.ts';
 
@@ -53,7 +53,7 @@ export class KeyCounts {
   async count(range: ValueRange): Promise<ValuePage> {
     const whole = namesOf(range);
     const { gaps, keysAfter, to } = this.#planStep(whole, range);
-    const surveyed = await Promise.all(gaps.map((gap) => this.#keysOf(gap, range)));
+    const surveyed = await Promise.all(gaps.map((gap) => this.#surveyFor(gap, range).keys()));
     const expired: ExpiringKey[] = [];
     let counted = 0;
     const endingAt = (end: string): ValuePage => {
@@ -128,24 +128,19 @@ export class KeyCounts {
     return { gaps: [...gaps, { from: gapFrom, to: range.to, keysBefore: keys }], keysAfter: 0, to: range.to };
   }
 
-  #keysOf(gap: NameBounds, range: ValueRange): Promise<SurveyedKeys> {
-    const { spans, scans, budget } = this.#options;
+  #surveyFor(gap: NameBounds, range: ValueRange): KeySurvey {
+    const { spans, budget } = this.#options;
     for (const survey of this.#surveys) {
       const { from, to, limit } = survey.request;
       // A survey with a lower limit would end this step early, and a short range would not be counted at one moment.
-      if (from === gap.from && to === gap.to && limit >= range.limit) return survey.keys();
+      if (from === gap.from && to === gap.to && limit >= range.limit) return survey;
     }
-    const request = this.#requestFor(gap, range);
-    // Cutting a span twice takes a second read, of up to hundreds of other keys. Only a repeated count gains from that.
-    if (request.leadFrom !== undefined && budget.noteCount(spans, gap.from) === 'first')
-      return readHeaders(scans, request);
-    const survey = this.survey(request, ({ from, to, keys }) => {
+    return this.survey(this.#requestFor(gap, range), ({ from, to, keys }) => {
       // The next count of this range needs a span that starts with it.
       const own = keys.filter(({ name }) => name >= gap.from);
       if (from < gap.from) spans.replace({ from: gap.from, to }, own);
       budget.chargeCuts(spans, gap);
     });
-    return survey.keys();
   }
 
   #requestFor({ from, to }: NameBounds, { limit, isLate }: ValueRange): SurveyRequest {

@@ -68,19 +68,12 @@ export class KeySurvey {
 
 /** Safety: both reads start in one turn, so they show the same moment. */
 async function readWithLead(scans: HeaderScans, { leadFrom, ...own }: SurveyRequest): Promise<SurveyedKeys> {
-  if (leadFrom === undefined) return readHeaders(scans, own);
-  const [lead, rest] = await Promise.all([
-    readHeaders(scans, { ...own, from: leadFrom, to: own.from }),
-    readHeaders(scans, own),
-  ]);
+  if (leadFrom === undefined) return read(scans, own);
+  const [lead, rest] = await Promise.all([read(scans, { ...own, from: leadFrom, to: own.from }), read(scans, own)]);
   return lead.to < rest.from ? rest : { from: lead.from, to: rest.to, keys: [...lead.keys, ...rest.keys] };
 }
 
-/** The keys at the start of the request's range, as of this call. */
-export async function readHeaders(
-  scans: HeaderScans,
-  { from, to, ...size }: Omit<SurveyRequest, 'leadFrom'>,
-): Promise<SurveyedKeys> {
+async function read(scans: HeaderScans, { from, to, ...size }: Omit<SurveyRequest, 'leadFrom'>): Promise<SurveyedKeys> {
   const range: ValueRange = {
     from: keyOfOverlay(from),
     to: to === afterAllNames ? undefined : keyOfOverlay(to),

@@ -256,24 +256,8 @@ describe('keys that no client has read', () => {
     expect(group.fetched.values).toBe(values);
   });
 
-  test('a first count within one span reads only its own keys, and shows the moment of its start', async () => {
+  test('a count within one span leaves the rest known, and is repeated without a read', async () => {
     const group = await groupWith(names.slice(0, 200));
-    const first = count(group, between('k0150', 'k0160'));
-    group.delete(['k0155']);
-    expect(await first).toMatchObject({ keys: 10, steps: 1 });
-    expect(group.opened).toBe(1);
-    expect(spansOf(group)).toBe(1);
-  });
-
-  test('first counts are forgotten when they exceed the budget', async () => {
-    const group = await groupWith(names.slice(0, 200), { countBytes: 1000 });
-    for (const name of [...names.slice(1, 100), 'k0001']) await count(group, between(name, 'k0150'));
-    expect(spansOf(group)).toBe(1);
-  });
-
-  test('a second count within one span leaves the rest known, and is repeated without a read', async () => {
-    const group = await groupWith(names.slice(0, 200));
-    await count(group, between('k0050', 'k0060'));
     expect((await count(group, between('k0050', 'k0060'))).keys).toBe(10);
     expect(await count(group, between('k0050', 'k0060'))).toMatchObject({ keys: 10, read: 0 });
     expect(await count(group)).toMatchObject({ keys: 200, read: 0 });
@@ -281,7 +265,6 @@ describe('keys that no client has read', () => {
 
   test('a late count within one span reads its own keys, and leaves the rest to be divided', async () => {
     const group = await groupWith(names.slice(0, 200));
-    await count(group, between('k0150', 'k0160'));
     const late = count(group, { ...between('k0150', 'k0160'), isLate: () => true });
     group.put(['k0010']);
     expect((await late).keys).toBe(10);
@@ -292,7 +275,6 @@ describe('keys that no client has read', () => {
 
   test('a count within one span keeps the writes before its range that it could not see', async () => {
     const group = await groupWith(names.slice(0, 200));
-    await count(group, between('k0050', 'k0060'));
     const first = group.read({ ...counting, ...between('k0050', 'k0060') });
     group.delete(['k0010', 'k0055']);
     expect(totalOf(await first)).toBe(10);
