@@ -122,6 +122,9 @@ async function pruneExpired(
 ): Promise<RecordOutcome> {
   // With `ifAbsent`, the record would have left a live key alone.
   if (spared?.has(key) !== true || ifAbsent === true) return 'expired';
-  const isDeleted = dryRun === true ? await store.has(key) : (await store.delete(key)).deleted;
+  // A prune spares leased keys, and only a listing shows a key's lease.
+  const [live] = (await store.page({ prefix: key, limit: 1, keysOnly: true, metadata: true })).entries;
+  if (live === undefined || !key.equals(Buffer.from(live.key)) || live.metadata?.leased === true) return 'expired';
+  const isDeleted = dryRun === true || (await store.delete(key)).deleted;
   return isDeleted ? 'pruned' : 'expired';
 }

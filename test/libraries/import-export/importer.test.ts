@@ -1,7 +1,9 @@
 /** The writes of an import overlap, within limits and in the order of each key's records. */
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
 import type { Store } from '../../../src/client/connect.ts';
+import { open } from '../../../src/embedded/open.ts';
 import { writeDump } from '../../../src/libraries/import-export/importer.ts';
+import { KeySet } from '../../../src/libraries/import-export/key-set.ts';
 
 /** Imports into a store whose writes end only when the test says so. */
 function startImport(keys: readonly string[], value = '') {
@@ -52,3 +54,28 @@ it.each([[['k/a', 'k/b', 'k/a']], [['k/a', 'k/b']]])('fails once its other write
   await expect(done).rejects.toThrow('refused');
   expect(writes).toHaveLength(2);
 });
+
+it.each([false, true])(
+  'prunes the key of a record that expired after the check, but no leased one (dry run: %s)',
+  async (dryRun) => {
+    const store = await open(undefined, { temporary: true });
+    onTestFinished(() => store.close());
+    await store.set('plain', '1');
+    await store.set('absent/child', '1');
+    await store.set('leased', '1', { lease: await store.lease({ ttl: '1m' }) });
+    const keys = ['plain', 'absent', 'leased'];
+    const spared = new KeySet();
+    for (const key of keys) spared.add(Buffer.from(key));
+    const lines = keys.map((key) => `${JSON.stringify({ key, value: '', expiresAt: '2020-01-01T00:00:00Z' })}\n`);
+    const outcomes: string[] = [];
+    await writeDump(
+      () => [Buffer.from(lines.join(''))],
+      store,
+      { prefixes: [], spared, dryRun },
+      (outcome) => outcomes.push(outcome),
+    );
+    expect(outcomes.toSorted()).toEqual(['expired', 'expired', 'pruned']);
+    const left = (await store.page()).entries.map(({ key }) => key);
+    expect(left).toEqual(['absent/child', 'leased', ...(dryRun ? ['plain'] : [])]);
+  },
+);
