@@ -11,7 +11,7 @@ export type ClientErrorCode =
   | 'deadline_exceeded'
   /** The response is not a valid Flotilla response. The address is probably wrong. */
   | 'unexpected_answer'
-  /** An argument was invalid. No request was sent. */
+  /** An argument was invalid. A call with several steps, such as a bulk write, may have completed earlier ones. */
   | 'invalid_argument'
   /** `json()` was called on a value that is not JSON. */
   | 'invalid_json'
@@ -159,7 +159,7 @@ export class FlotillaError extends Error {
   }
 }
 
-/** Creates the error for a call that was rejected before any request was sent. */
+/** Creates the error for an argument that was rejected before the request that needed it was sent. */
 export function invalidArgument(detail: string): FlotillaError {
   return new FlotillaError({ code: 'invalid_argument', detail, outcome: 'not_applied', retryable: false });
 }
