@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { FlotillaError, type Store } from '../../client/connect.ts';
 import { hasCode } from '../../client/flotilla-error.ts';
-import { ExportWriter, type ExportRecord } from '../../libraries/import-export/export-format.ts';
+import { ExportWriter, recordLine, type ExportRecord } from '../../libraries/import-export/export-format.ts';
 import { exportRecords } from '../../libraries/import-export/exporter.ts';
 import { failureCauses, readMoment, type RecordBuffer } from '../../libraries/import-export/one-moment.ts';
 import { refusePattern, type LiteralFlags } from '../keys/pattern.ts';
@@ -13,7 +13,7 @@ import { isStream, removedAtSignal, writeAtomically, writeStream, type Write } f
 import { ProgressBar } from '../terminal/progress.ts';
 import { countOf } from '../terminal/report.ts';
 import { WriteFailure } from '../terminal/write-failure.ts';
-import { SortedRecords } from './sorted-records.ts';
+import { SortedLines } from './sorted-lines.ts';
 
 export interface ExportFlags extends ClientFlags, LiteralFlags {
   readonly output?: string;
@@ -30,8 +30,8 @@ interface Counts {
 /** Resolves to false once the reader has gone. */
 type WriteText = (text: string) => Promise<boolean>;
 
-/** Passes the records to `use` in key order, and resolves with the number of leased keys that it has omitted. */
-type RecordSource = (use: (records: AsyncIterable<ExportRecord>) => Promise<void>) => Promise<number | undefined>;
+/** Passes the records' lines to `use` in key order, and resolves with the number of leased keys that it has omitted. */
+type RecordSource = (use: (lines: AsyncIterable<string>) => Promise<void>) => Promise<number | undefined>;
 
 /** Lines are collected up to this length before they are written. */
 const writeCharacters = 64 * 1024;
@@ -60,10 +60,10 @@ async function exportTo(write: WriteText, source: RecordSource, progress: Progre
   const writer = new ExportWriter();
   // Safety: the header comes first, so that a failed export also shows among others that are appended to one file.
   await write(writer.header());
-  const leasedKeys = await source(async (records) => {
+  const leasedKeys = await source(async (lines) => {
     let text = '';
-    for await (const record of records) {
-      text += writer.record(record);
+    for await (const line of lines) {
+      text += writer.record(line);
       progress?.add(1);
       if (text.length < writeCharacters) continue;
       if (!(await write(text))) return;
@@ -81,11 +81,15 @@ async function exportTo(write: WriteText, source: RecordSource, progress: Progre
 function scanned(store: Store, prefixes: readonly string[]): RecordSource {
   return async (use) => {
     let leasedKeys = 0;
-    await use(exportRecords(store, prefixes, () => (leasedKeys += 1))).catch(async (error: unknown) => {
+    await use(linesOf(exportRecords(store, prefixes, () => (leasedKeys += 1)))).catch(async (error: unknown) => {
       throw hasCode(error, 'forbidden') && (await hasBackupRole(store)) ? onlyByCut(error) : error;
     });
     return leasedKeys;
   };
+}
+
+async function* linesOf(records: AsyncIterable<ExportRecord>): AsyncGenerator<string> {
+  for await (const record of records) yield recordLine(record);
 }
 
 /** The answer only improves the message of another error, so a failure here must not replace that error. */
@@ -102,22 +106,22 @@ function onlyByCut(cause: unknown): FlotillaError {
 
 function atOneMoment(store: Store, prefixes: readonly string[], showsProgress: boolean): RecordSource {
   const directory = join(tmpdir(), `flotilla-export-${randomUUID()}`);
-  const records = new SortedRecords(directory);
+  const lines = new SortedLines(directory);
   const progress = showsProgress ? new ProgressBar({ label: 'Reading', unit: 'keys' }) : undefined;
   const buffer: RecordBuffer = {
     add: (record) => {
       progress?.add(1);
-      return records.add(record);
+      return lines.add(record);
     },
-    clear: () => records.clear(),
+    clear: () => lines.clear(),
   };
   return (use) =>
     removedAtSignal(directory, async () => {
       const moment = await readMoment(store, prefixes, buffer).finally(() => progress?.clear());
       if (moment.type !== 'read') throw notOneMoment(failureCauses[moment.type]);
-      await use(records.sorted());
+      await use(lines.sorted());
       return moment.leasedKeys;
-    }).finally(() => records.clear());
+    }).finally(() => lines.clear());
 }
 
 function notOneMoment(cause: string): FlotillaError {

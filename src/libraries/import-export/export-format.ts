@@ -33,23 +33,28 @@ export class ExportWriter {
   #isAscii = true;
 
   header(): string {
-    return line({ format: exportFormatName, version: exportFormatVersion });
+    return lineOf({ format: exportFormatName, version: exportFormatVersion });
   }
 
-  record({ key, value, contentType, ttlMs }: ExportRecord): string {
-    // Building an object for `JSON.stringify` would take several times as long.
-    const isTyped = contentType !== undefined && contentType !== 'application/octet-stream';
-    const typeField = isTyped ? `,"contentType":${JSON.stringify(contentType)}` : '';
-    const ttlField = ttlMs === undefined ? '' : `,"ttlMs":${ttlMs}`;
-    const text = `{${bytesField('key', key)},${bytesField('value', value)}${typeField}${ttlField}}\n`;
+  /** Takes the result of `recordLine`. */
+  record(line: string): string {
     this.keys += 1;
-    this.#isAscii &&= Buffer.byteLength(text) === text.length;
-    return text;
+    this.#isAscii &&= Buffer.byteLength(line) === line.length;
+    return `${line}\n`;
   }
 
   trailer(): string {
-    return line({ end: true, keys: this.keys, encodingCheck: this.#isAscii ? undefined : encodingCheck });
+    return lineOf({ end: true, keys: this.keys, encodingCheck: this.#isAscii ? undefined : encodingCheck });
   }
+}
+
+/** It has no line end. */
+export function recordLine({ key, value, contentType, ttlMs }: ExportRecord): string {
+  // Building an object for `JSON.stringify` would take several times as long.
+  const isTyped = contentType !== undefined && contentType !== 'application/octet-stream';
+  const typeField = isTyped ? `,"contentType":${JSON.stringify(contentType)}` : '';
+  const ttlField = ttlMs === undefined ? '' : `,"ttlMs":${ttlMs}`;
+  return `{${bytesField('key', key)},${bytesField('value', value)}${typeField}${ttlField}}`;
 }
 
 /** Control characters other than tab and line ends mark binary data, which JSON would inflate sixfold. */
@@ -59,6 +64,6 @@ function bytesField(name: string, data: string | Uint8Array): string {
   return `"${name}Base64":"${Buffer.from(data).toString('base64')}"`;
 }
 
-function line(fields: object): string {
+function lineOf(fields: object): string {
   return `${JSON.stringify(fields)}\n`;
 }
