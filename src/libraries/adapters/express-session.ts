@@ -40,10 +40,13 @@ interface Tracked {
   /** Taken before the call, so the session still existed after it. */
   readonly atMs: number;
   readonly deadline: number | undefined;
+  readonly lifetimeMs: number;
 }
 
 /** Half of a tombstone's life, which leaves the rest for a slow save and for a clock that is set back. */
 const revivalMsMax = tombstoneTtlMs / 2;
+/** express-session computes a cookie's lifetime from its deadline in every request, which can lose a millisecond. */
+const lifetimeDriftMsMax = 1000;
 /** The limit for `clear`. */
 const destroysInFlightMax = 256;
 
@@ -105,6 +108,7 @@ export class FlotillaSessionStore extends expressSession.Store {
   set(id: string, session: SessionData, callback?: Callback): void {
     this.#report('write', callback, async () => {
       const [value, deadline] = [JSON.stringify(session), deadlineOf(session)];
+      const lifetimeMs = lifetimeMsOf(session);
       const save = async (): Promise<void> => {
         const [tracked, atMs] = [this.#tracked.get(session), Date.now()];
         const isKnown = tracked?.id === id;
@@ -112,8 +116,8 @@ export class FlotillaSessionStore extends expressSession.Store {
         if (!saved && isKnown && hasJustExpired(tracked)) {
           saved = await this.#records.write(id, value, deadline, 'not destroyed');
         }
-        if (saved) this.#tracked.set(session, { id, atMs, deadline });
-        else if (!isKnown) this.#tracked.set(session, { id, atMs, deadline: undefined });
+        if (saved) this.#tracked.set(session, { id, atMs, deadline, lifetimeMs });
+        else if (!isKnown) this.#tracked.set(session, { id, atMs, deadline: undefined, lifetimeMs });
       };
       // Saves replace each other only under the same condition.
       const isUpdate = this.#tracked.get(session)?.id === id;
@@ -124,12 +128,22 @@ export class FlotillaSessionStore extends expressSession.Store {
   /**
    * Replaces only the cookie. If another process writes the session meanwhile, that write stays: it has replaced the
    * cookie too, so the result is that of this touch followed by that write.
+   *
+   * Another request may have changed the cookie's lifetime since this one loaded it, as "remember me" does. A request that
+   * has not changed the lifetime itself then leaves the session alone, which that other request has just renewed.
    */
   override touch(id: string, session: SessionData, callback?: Callback): void {
     this.#report('write', callback, async () => {
       const [copy, deadline] = [JSON.stringify({ cookie: session.cookie }), deadlineOf(session)];
-      const renew = (): Promise<void> => this.#records.renew(id, JSON.parse(copy) as Partial<SessionData>, deadline);
-      await this.#pending.overwrite(id, 'touch', () => this.#breaker.run(id, renew));
+      const lifetimeMs = lifetimeMsOf(session);
+      const tracked = this.#tracked.get(session);
+      const keepsLifetime = tracked?.id === id && areSameLifetime(tracked.lifetimeMs, lifetimeMs);
+      const isDue = (stored: SessionData): boolean =>
+        !keepsLifetime || areSameLifetime(lifetimeMsOf(stored), lifetimeMs);
+      const renew = (): Promise<void> =>
+        this.#records.renew(id, JSON.parse(copy) as Partial<SessionData>, deadline, isDue);
+      // A touch that may be skipped must not replace one that changes the lifetime.
+      await this.#pending.overwrite(id, keepsLifetime ? 'renew' : 'touch', () => this.#breaker.run(id, renew));
     });
   }
 
@@ -192,12 +206,21 @@ export class FlotillaSessionStore extends expressSession.Store {
   }
 
   #loaded(id: string, session: SessionData, atMs: number): SessionData {
-    this.#tracked.set(session, { id, atMs, deadline: deadlineOf(session) });
+    this.#tracked.set(session, { id, atMs, deadline: deadlineOf(session), lifetimeMs: lifetimeMsOf(session) });
     return session;
   }
 }
 
 export default FlotillaSessionStore;
+
+/** A cookie that ends with the browser has the lifetime `Infinity`. */
+function lifetimeMsOf({ cookie }: Partial<SessionData>): number {
+  return typeof cookie?.originalMaxAge === 'number' ? cookie.originalMaxAge : Infinity;
+}
+
+function areSameLifetime(oneMs: number, otherMs: number): boolean {
+  return oneMs === otherMs || Math.abs(oneMs - otherMs) < lifetimeDriftMsMax;
+}
 
 function hasJustExpired({ atMs, deadline = Infinity }: Tracked): boolean {
   return deadline <= Date.now() && Date.now() - atMs < revivalMsMax;

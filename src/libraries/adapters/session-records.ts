@@ -64,15 +64,21 @@ export class SessionRecords {
   }
 
   /**
-   * Replaces some fields of a live session. If another process writes it during this call, that write stays.
+   * Replaces some fields of a live session, if `isDue` holds for it. If another process writes it during this call, that write stays.
    *
    * Safety: the entry from `load` may be of any age. The write compares its ETag, which never recurs, so it applies only
    * if a new read would have returned the same entry. Whether the session has ended is judged by the time of this call.
    * A write that has replaced that entry may have come before this call, so the session is then read and renewed again.
    */
-  async renew(id: string, fields: Partial<SessionData>, deadline: number | undefined): Promise<void> {
+  async renew(
+    id: string,
+    fields: Partial<SessionData>,
+    deadline: number | undefined,
+    isDue: (stored: SessionData) => boolean,
+  ): Promise<void> {
     const maybeRenew = async (stored: StoredSession | undefined): Promise<boolean> =>
       stored !== undefined &&
+      isDue(stored.session) &&
       this.write(id, JSON.stringify({ ...stored.session, ...fields }), deadline, { etag: stored.etag });
     const loaded = this.#loaded.get(id);
     if (loaded !== undefined && (await maybeRenew(await this.#sessionOf(id, loaded)))) return;

@@ -88,6 +88,43 @@ describe.each([
   });
 });
 
+describe.each([
+  [3000, 86_400_000],
+  [86_400_000, 3000],
+  [null, 86_400_000],
+  [3000, null],
+])('a session whose maxAge changes from %s to %s', (before, after) => {
+  const cookieOf = (maxAge: number | null) => ({
+    originalMaxAge: maxAge,
+    expires: maxAge === null ? null : new Date(Date.now() + maxAge),
+  });
+  let here: ReturnType<typeof newSessions>;
+  let slow: SessionData;
+  const storedMaxAge = async () => (await here.get('a'))?.cookie.originalMaxAge;
+  beforeEach(async () => {
+    here = newSessions();
+    await here.set('a', { cookie: cookieOf(before) });
+    slow = (await here.get('a'))!;
+  });
+
+  it.each(['set', 'touch'] as const)(
+    'keeps what a %s elsewhere has changed when a slower request ends',
+    async (method) => {
+      const there = newSessions();
+      await there[method]('a', Object.assign((await there.get('a'))!, { cookie: cookieOf(after) }));
+      // express-session's own arithmetic can lose a millisecond.
+      await here.touch('a', Object.assign(slow, { cookie: cookieOf(before && before - 1) }));
+      expect(await storedMaxAge()).toBe(after);
+    },
+  );
+
+  it('keeps the change of a touch that waits beside plain ones', async () => {
+    const changed = Object.assign((await here.get('a'))!, { cookie: cookieOf(after) });
+    await Promise.all([slow, changed, slow].map((session) => here.touch('a', session)));
+    expect(await storedMaxAge()).toBe(after);
+  });
+});
+
 it('a rate limit starts a window with a put, also in place of one that has ended', async () => {
   const limiter = new FlotillaRateLimitStore(simulated.client);
   limiter.init({ windowMs: 1000 });
