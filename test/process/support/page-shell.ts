@@ -10,6 +10,7 @@ import { join } from 'node:path';
 import { nodeFlags } from '../../../src/testing/node-process.ts';
 import { freePorts } from '../../../src/testing/ports.ts';
 import { program, type Finished } from '../../cli/program.ts';
+import { readManual, type PagePart } from './manual-text.ts';
 
 interface Block {
   /** The nearest heading above the block. */
@@ -23,9 +24,8 @@ export class ManualPage {
   readonly #blocks: Block[] = [];
   readonly #used = new Set<Block>();
 
-  /** `path` is relative to the repository, like `docs/operations/tls.md`. */
-  constructor(path: string) {
-    this.markdown = readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8');
+  constructor(path: string, part?: PagePart) {
+    this.markdown = readManual(path, part);
     let heading = '';
     for (const [, title, indent, language, text] of this.markdown.matchAll(
       /^#+ ([^\n]*)|^( *)```(\w*)\n(.*?)^ *```/gms,
