@@ -1,12 +1,12 @@
 /**
- * The examples with output in cluster.md, partitions.md and upgrade.md. Each test changes its own cluster.
+ * The examples with output in cluster.md and upgrade.md. Each test changes its own cluster.
  * `security.long.test.ts` runs the blocks of cluster.md for a cluster from `flotilla init`.
  */
-import { readFileSync } from 'node:fs';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { ManualTerminal } from '../support/manual-terminal.ts';
+import { readManual, type PagePart } from '../support/manual-text.ts';
 
-const read = (page: string) => readFileSync(new URL(`../../../docs/operations/${page}`, import.meta.url), 'utf8');
+const read = (page: string, part?: PagePart) => readManual(`docs/operations/${page}`, part);
 const patience = { timeout: 120_000, interval: 250 };
 
 let terminal: ManualTerminal;
@@ -34,7 +34,7 @@ test('nodes join, leave and move, and the replication factor changes', async () 
     },
   };
   let examples = await terminal.runExamples(read('upgrade.md'));
-  for (const section of read('cluster.md').split(/^#+ /m)) {
+  for (const section of read('cluster.md', { except: ['Partitions'] }).split(/^#+ /m)) {
     await preparations[section.split('\n')[0]!]?.();
     examples += await terminal.runExamples(section);
   }
@@ -42,5 +42,5 @@ test('nodes join, leave and move, and the replication factor changes', async () 
 });
 
 test('partitions split', async () => {
-  expect(await terminal.runExamples(read('partitions.md'))).toBe(1);
+  expect(await terminal.runExamples(read('cluster.md', { only: ['Partitions'] }))).toBe(1);
 });

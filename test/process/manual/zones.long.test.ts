@@ -1,4 +1,4 @@
-/** Follows docs/operations/zones.md. The machine 10.0.0.N of the page is the address 127.0.0.N. */
+/** Follows docs/operations/cluster.md#zones-and-regions. The machine 10.0.0.N of the page is the address 127.0.0.N. */
 import { expect, onTestFinished, test } from 'vitest';
 import { survivalOf } from '../../../src/topology/survival.ts';
 import type { PartitionDescriptor } from '../../../src/cluster/map/descriptors.ts';
@@ -6,7 +6,7 @@ import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
 import { freePortBlock } from '../../../src/testing/ports.ts';
 import { ManualPage, PageShell } from '../support/page-shell.ts';
 
-const page = new ManualPage('docs/operations/zones.md');
+const page = new ManualPage('docs/operations/cluster.md', { only: ['Zones and regions'] });
 
 test('the cluster in three zones says what it survives, and serves without a leader zone', async () => {
   const security = new ManualPage('docs/operations/security.md');
