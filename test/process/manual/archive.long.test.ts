@@ -1,4 +1,4 @@
-/** docs/operations/archive.md, docs/guides/undo.md and the shipped units, as they are written, on real processes. */
+/** The continuous backup of docs/operations/backup.md and the shipped units, as they are written, on real processes. */
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -9,8 +9,8 @@ import { startCluster, type SecureTestCluster } from '../../start-cluster.ts';
 import { ManualTerminal } from '../support/manual-terminal.ts';
 import { ManualPage, PageShell } from '../support/page-shell.ts';
 
-const page = new ManualPage('docs/operations/archive.md');
-const guide = new ManualPage('docs/guides/undo.md');
+const page = new ManualPage('docs/operations/backup.md', { only: ['Continuous backup', 'From an application'] });
+const guide = new ManualPage('docs/operations/backup.md', { only: ['Undo a mistake'] });
 const formats = new ManualPage('docs/reference/backup-format.md');
 const config = fileURLToPath(new URL('../../../config', import.meta.url));
 const small = { nodes: 1, partitions: 2 } as const;
@@ -63,7 +63,7 @@ test('a mistake is found and undone, and a point is restored with the newest tok
   for (const [key, value] of Object.entries(before)) await store.set(key, value);
   const leaked = await store.auth.createToken({ name: 'leaked', roles: ['admin'] });
   const variables = `FLOTILLA_SERVER=${source.nodes[0]!.url} FLOTILLA_CA=cluster/ca.pem FLOTILLA_TOKEN=${source.token}`;
-  const follower = shell.start(`${variables} ${page.block('Keep an archive').trim()} --every 1h`);
+  const follower = shell.start(`${variables} ${page.block('Continuous backup').trim()} --every 1h`);
   await expect.poll(() => follower.output()).toMatch(/^stored a base of 3 keys/);
   await store.deletePrefix('user/');
   for (const key of ['user/1', 'user/9', 'order/1']) await store.set(key, 'new');
@@ -72,13 +72,13 @@ test('a mistake is found and undone, and a point is restored with the newest tok
   follower.child.kill('SIGTERM');
   expect((await follower.finished).code).toBe(0);
 
-  expect(await shell.run(page.block('List and verify'))).toMatch(/\nverified \d points of cluster/);
+  expect(await shell.run(page.block('Monitor it'))).toMatch(/\nverified \d points of cluster/);
   const listing = await shell.run(guide.block('Find the point'));
   expect(guide.markdown).toContain(listing.split('\n')[0]);
   expect(listing).toMatch(/Z {2}base +3 +-\n(.*Z {2}increment .*\n)+.*Z {2}current +- +-\n$/);
   const [point] = /^\S+Z/m.exec(listing)!;
   shell.replace(/2030-\S+Z|'10m ago'/g, point);
-  expect(await shell.run(guide.block('Compare'))).toContain('before/user/2');
+  expect(await shell.run(guide.block('Find the point', 1))).toContain('before/user/2');
   const repair = guide.block('Repair').trim();
   const unanswered = await shell.attempt(repair);
   expect(unanswered.code).toBe(2);

@@ -17,7 +17,8 @@ interface Job {
   environment(directory: string): Record<string, string>;
 }
 
-const page = new ManualPage('docs/operations/backup.md');
+// archive.long.test.ts runs the other two sections.
+const page = new ManualPage('docs/operations/backup.md', { except: ['Continuous backup', 'Undo a mistake'] });
 const formats = new ManualPage('docs/reference/backup-format.md');
 const config = fileURLToPath(new URL('../../../config', import.meta.url));
 const deployFile = (name: string): string => readFileSync(join(config, 'deploy', name), 'utf8');

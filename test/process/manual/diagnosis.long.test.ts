@@ -1,11 +1,11 @@
-/** docs/operations/diagnosis.md on three real nodes: each kind of trouble is traced to its keys and its caller. */
+/** docs/operations/monitoring.md on three real nodes: each kind of trouble is traced to its keys and its caller. */
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { connect, type Store } from '../../../src/client/connect.ts';
 import { startCluster, type TestCluster } from '../../start-cluster.ts';
 import { ManualPage, PageShell } from '../support/page-shell.ts';
 
-const page = new ManualPage('docs/operations/diagnosis.md');
+const page = new ManualPage('docs/operations/monitoring.md');
 const numbers = (length: number) => Array.from({ length }, (_, n) => n);
 const puts = (keys: string[], value = 'v') => keys.map((key) => ({ op: 'put', key, value }) as const);
 
