@@ -1,4 +1,4 @@
-/** The steps of kubernetes-recovery.md, from two lost volumes of three to three copies. */
+/** The recovery in kubernetes.md, from two lost volumes of three to three copies. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { ManualPage } from '../support/page-shell.ts';
 import { hasKubernetes } from './support/control-plane.ts';
@@ -6,7 +6,7 @@ import { openTunnel, runIdlePod } from './support/pod-access.ts';
 import { Site } from './support/site.ts';
 
 const chartPage = new ManualPage('docs/operations/kubernetes.md');
-const page = new ManualPage('docs/operations/kubernetes-recovery.md');
+const page = new ManualPage('docs/operations/kubernetes.md', { only: ['Recover from lost volumes'] });
 const patience = { timeout: 120_000, interval: 500 };
 const lost = ['flotilla-1', 'flotilla-2'];
 let site: Site;
@@ -88,7 +88,7 @@ describe.skipIf(!hasKubernetes)('two volumes of three are lost', { timeout: 600_
     await startAndCheck();
   });
 
-  test('every shell block of the page has run', () => {
+  test('every shell block of the section has run', () => {
     expect(page.unused()).toEqual([]);
   });
 });

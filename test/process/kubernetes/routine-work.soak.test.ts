@@ -7,7 +7,7 @@ import { hasKubernetes } from './support/control-plane.ts';
 import { zoneLabel } from './support/objects.ts';
 import { bootstrapStep, Site } from './support/site.ts';
 
-const page = new ManualPage('docs/operations/kubernetes.md');
+const page = new ManualPage('docs/operations/kubernetes.md', { except: ['Recover from lost volumes'] });
 const patience = { timeout: 240_000, interval: 1000 };
 let site: Site;
 
