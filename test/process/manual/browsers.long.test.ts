@@ -1,6 +1,5 @@
 /** The browser guide's examples work in Chromium from a listed origin. The tests share a cluster and run in order. */
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { Browser, Page } from 'playwright-core';
@@ -9,8 +8,9 @@ import type { CreatedTokenBody } from '../../../src/api/auth-schemas.ts';
 import { problem } from '../../../src/api/errors.ts';
 import { startCluster, type TestCluster } from '../../start-cluster.ts';
 import { browserMissing, openBrowser, pageTimeoutMs } from '../support/browser.ts';
+import { readManual } from '../support/manual-text.ts';
 
-const guide = readFileSync(new URL('../../../docs/guides/browsers.md', import.meta.url), 'utf8');
+const guide = readManual('docs/guides/other-languages.md', { only: ['Browsers'] });
 const examples = [...guide.matchAll(/^```js\n(.*?)^```/gms)].map((match) => match[1]!);
 const [readAndWrite = '', watch = '', eventSource = ''] = examples;
 

@@ -13,9 +13,10 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { freePorts } from '../../../src/testing/ports.ts';
 import { startCluster, type TestCluster } from '../../start-cluster.ts';
 import { ManualTerminal } from '../support/manual-terminal.ts';
+import { readManual } from '../support/manual-text.ts';
 
 const docs = fileURLToPath(new URL('../../../docs', import.meta.url));
-const page = readFileSync(join(docs, 'guides/other-languages.md'), 'utf8');
+const page = readManual('docs/guides/other-languages.md', { except: ['Browsers'] });
 const programs = [
   { interpreter: 'python3', file: 'client.py' },
   { interpreter: 'bash', file: 'client.sh' },
@@ -46,14 +47,11 @@ test('the simple routes work as the manual shows at a follower, with plain curl'
   expect(await terminal.runExamples(`${simple}\n${dashboard}`.replaceAll('localhost:7001', host))).toBe(8);
 });
 
-test.each([
-  { language: 'python', file: 'client.py', count: 6 },
-  { language: 'go', file: 'client.go', count: 1 },
-])('the $language on the page is taken from $file', ({ language, file, count }) => {
-  const source = readFileSync(join(docs, 'examples', file), 'utf8');
-  const excerpts = [...page.matchAll(/^```(\w+)\n(.*?)^```/gms)].filter((match) => match[1] === language);
-  expect(excerpts).toHaveLength(count);
-  for (const [, , excerpt] of excerpts) expect(source).toContain(excerpt);
+test('the Python on the page is taken from client.py', () => {
+  const source = readFileSync(join(docs, 'examples/client.py'), 'utf8');
+  const excerpts = [...page.matchAll(/^```python\n(.*?)^```/gms)];
+  expect(excerpts).toHaveLength(6);
+  for (const [, excerpt] of excerpts) expect(source).toContain(excerpt);
 });
 
 test.skipIf(!isInstalled('go'))('client.go puts, gets and deletes any key', async () => {

@@ -1,18 +1,18 @@
 /**
- * The recipes do what their text claims. Each test runs a recipe's own code, up to its line `// Example`, followed by a
- * harder example. `examples.long.test.ts` runs the recipes as printed.
+ * The recipes do what their text claims. A test can run a recipe's own code, up to its line `// Example`, followed by a
+ * harder example. The last test runs the recipes as printed.
  */
 import { execFileSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import type { ManualTerminal } from '../support/manual-terminal.ts';
+import { readManual } from '../support/manual-text.ts';
 
-const recipes = readFileSync(new URL('../../../docs/guides/recipes.md', import.meta.url), 'utf8');
+const recipes = readManual('docs/guides/designing-keys.md', { only: ['Recipes'] });
 
 export function recipeCases(terminal: () => ManualTerminal): void {
   /** Runs `example` after the code of the recipe, and expects these lines of output. */
   async function expectOutput(heading: string, example: string, lines: readonly string[]): Promise<void> {
-    const section = recipes.split(/^## /m).find((text) => text.startsWith(`${heading}\n`));
+    const section = recipes.split(/^### /m).find((text) => text.startsWith(`${heading}\n`));
     const code = /^```js\n(.*?)^\/\/ Example$/ms.exec(section!)![1]!;
     const markdown = ['```js', code, example, '```', '```text', ...lines, '```'].join('\n');
     expect(await terminal().runExamples(markdown)).toBe(1);
@@ -39,5 +39,11 @@ db = sqlite3.connect(":memory:")
 db.execute("CREATE TABLE invoices AS SELECT 1 AS id, 0 AS last, 0 AS token")
 print([db.execute(sys.argv[1], {"1": 17, "2": token}).rowcount for token in (5, 5, 8, 5)])`;
     expect(execFileSync('python3', ['-c', script, statement], { encoding: 'utf8' })).toBe('[1, 1, 1, 0]\n');
+  });
+
+  test('each recipe is a complete program', async () => {
+    let examples = 0;
+    for (const recipe of recipes.split(/^### /m)) examples += await terminal().runExamples(recipe);
+    expect(examples).toBeGreaterThanOrEqual(5);
   });
 }
