@@ -7,7 +7,7 @@ import { openCertificates, temporaryDirectory } from './pki.ts';
 import { skipWithout } from '../../system.ts';
 
 const hasOpenssl = /^OpenSSL [3-9]/.test(String(spawnSync('openssl', ['version']).stdout));
-const manual = readFileSync(new URL('../../../docs/operations/tls.md', import.meta.url), 'utf8');
+const manual = readFileSync(new URL('../../../docs/operations/security.md', import.meta.url), 'utf8');
 const documented = /```sh\n(openssl .*?)```/s.exec(manual)?.[1] ?? 'false';
 
 const signKey = (issuer: string, subject = '/CN=n1'): string => `

@@ -1,4 +1,4 @@
-/** The procedures of authentication.md and quotas.md, as they are written and one after the other, on real processes. */
+/** The procedures of security.md for tokens and quotas, as they are written and in sequence, on real processes. */
 import { mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
@@ -7,8 +7,7 @@ import { connect } from '../../../src/client/connect.ts';
 import { startCluster, type SecureTestCluster } from '../../start-cluster.ts';
 import { ManualPage, PageShell } from '../support/page-shell.ts';
 
-const page = new ManualPage('docs/operations/authentication.md');
-const quotas = new ManualPage('docs/operations/quotas.md');
+const page = new ManualPage('docs/operations/security.md', { only: ['Authentication', 'Rate limits and quotas'] });
 const patience = { timeout: 60_000, interval: 250 };
 const settings: Record<string, string> = { FLOTILLA_AUTH_REQUIRED: 'false' };
 let cluster: SecureTestCluster;
@@ -50,7 +49,7 @@ test('create and revoke a token', async () => {
 });
 
 test('limit the rate of a role, and end the leases of its revoked token', async () => {
-  await shell.run(quotas.block('Request rates'));
+  await shell.run(page.block('Request rates'));
   expect((await cluster.request('GET', '/v1/auth/roles/reports')).json()).toMatchObject({ rate: 500 });
   const token = (await shell.run('flotilla token create reports --role reports')).trim();
   const { id } = (await cluster.request('POST', '/v1/leases', { token, body: '{"ttl":3600}' })).json() as {
@@ -58,13 +57,13 @@ test('limit the rate of a role, and end the leases of its revoked token', async 
   };
   const leaseStatus = async () => (await cluster.request('GET', `/v1/leases/${id}`)).status;
   expect(await leaseStatus()).toBe(200);
-  await shell.run(quotas.block('Revoke the leases of a token').replaceAll('5d41402abc4b2a76', idOfSecret(token)));
+  await shell.run(page.block('Revoke the leases of a token').replaceAll('5d41402abc4b2a76', idOfSecret(token)));
   expect([await read(token), await leaseStatus()]).toEqual([401, 404]);
 });
 
 test('limit one token, and lift the limit', async () => {
   const id = idOfSecret(secretIn('shop.token'));
-  const output = await shell.run(quotas.block('Limit one token').replaceAll('5d41402abc4b2a76', id));
+  const output = await shell.run(page.block('Limit one token').replaceAll('5d41402abc4b2a76', id));
   const rows = output.split('\n').filter((row) => row.startsWith(id));
   expect(rows.map((row) => row.split(/ +/)[5])).toEqual(['20', '20', '-']);
   const audited = `"action":"token.limit","target":"${id}","name":"shop-api","rate":20,"outcome":"done"`;
@@ -140,6 +139,6 @@ test('replace a lost admin token', async () => {
   expect([await read(secretIn('admin.token')), await read(lost)]).toEqual([404, 401]);
 });
 
-test('every procedure of the pages has run', () => {
-  expect([...page.unused(), ...quotas.unused()]).toEqual([]);
+test('every procedure of the sections has run', () => {
+  expect(page.unused()).toEqual([]);
 });

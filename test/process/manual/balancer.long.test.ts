@@ -1,4 +1,4 @@
-/** The health check of the HAProxy example in docs/operations/proxies.md, on five nodes of which two are down. */
+/** The health check of the HAProxy example in docs/operations/security.md, on five nodes of which two are down. */
 import { spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,7 +8,7 @@ import { freePorts } from '../../../src/testing/ports.ts';
 import { ManualPage, PageShell } from '../support/page-shell.ts';
 
 const patience = { timeout: 60_000, interval: 200 };
-const example = /^```haproxy\n(.*?)^```/ms.exec(new ManualPage('docs/operations/proxies.md').markdown)![1]!;
+const example = /^```haproxy\n(.*?)^```/ms.exec(new ManualPage('docs/operations/security.md').markdown)![1]!;
 const checkPath = /httpchk GET (\S+)/.exec(example)![1]!;
 
 let cluster: SecureTestCluster;

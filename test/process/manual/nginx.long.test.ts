@@ -1,4 +1,4 @@
-/** The nginx configuration in docs/operations/proxies.md, in front of a secure cluster. */
+/** The nginx configuration in docs/operations/security.md, in front of a secure cluster. */
 import { spawnSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,7 +9,7 @@ import { ConsoleTab } from '../support/console-tab.ts';
 import { ManualPage, PageShell, type Background } from '../support/page-shell.ts';
 
 const patience = { timeout: 120_000 };
-const example = /^```nginx\n(.*?)^```/ms.exec(new ManualPage('docs/operations/proxies.md').markdown)![1]!;
+const example = /^```nginx\n(.*?)^```/ms.exec(new ManualPage('docs/operations/security.md').markdown)![1]!;
 
 test('nginx lets a restore stop reading for as long as it lets it stay silent', () => {
   const long = /location = \/flotilla-long \{.*?^ {2}\}/ms.exec(example)![0];

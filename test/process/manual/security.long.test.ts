@@ -1,37 +1,33 @@
 /**
- * Follows security.md, tls.md, cluster.md and sizing.md of docs/operations on real nodes. The machine 10.0.0.N of the
- * pages is the address 127.0.0.N and a directory, to which a stand-in for scp copies.
+ * Follows security.md, cluster.md and sizing.md of docs/operations on real nodes from deployment.md. The machine
+ * 10.0.0.N of the pages is the address 127.0.0.N and a directory, to which a stand-in for scp copies.
  * `test/process/security/tls-migration.long.test.ts` follows "Move a running cluster to TLS".
  */
 import { spawnSync } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect } from 'node:tls';
+import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { parse } from 'yaml';
 import { connect as connectStore, type Store, type StoreStatus } from '../../../src/client/connect.ts';
 import { freePortBlock } from '../../../src/testing/ports.ts';
 import { hasNoMovesLeft } from '../support/moves-left.ts';
 import { ManualPage, PageShell, type Background } from '../support/page-shell.ts';
+import { scp } from '../support/scp.ts';
 
-const security = new ManualPage('docs/operations/security.md');
-const tls = new ManualPage('docs/operations/tls.md');
-const cluster = new ManualPage('docs/operations/cluster.md');
+const deployment = new ManualPage('docs/operations/deployment.md');
+const tls = new ManualPage('docs/operations/security.md', { except: ['Authentication', 'Rate limits and quotas'] });
+const cluster = new ManualPage('docs/operations/cluster.md', { except: ['Zones and regions'] });
 const sizing = new ManualPage('docs/operations/sizing.md');
+const initCommand = deployment.block('Create the configuration');
+const copyCommand = deployment.block('Create the configuration', 1);
 const hasOpenssl = /^OpenSSL [3-9]/.test(String(spawnSync('openssl', ['version']).stdout));
 const patiently = { timeout: 120_000, interval: 250 };
 /** For attempts that start a process, which slows the nodes that they wait for. */
 const sparingly = { ...patiently, interval: 1000 };
-const scp = `
-  for target; do :; done
-  directory="machines/\${target%%:*}/\${target#*:}"
-  mkdir -p "$directory"
-  while [ $# -gt 1 ]; do
-    case $1 in -*) ;; *) cp -rp "$1" "$directory" || exit ;; esac
-    shift
-  done`;
 
 /** The machines of one cluster, and its operator's shell. */
 class Site {
@@ -46,6 +42,7 @@ class Site {
   private constructor(shell: PageShell, port: number) {
     this.shell = shell;
     this.#port = port;
+    symlinkSync(fileURLToPath(new URL('../../../config', import.meta.url)), join(shell.directory, 'config'));
     shell.define('scp', scp);
     shell.replace(/=10\.0\.0\.(\d)/g, `=127.0.0.$1:${port}:${port + 100}`);
     shell.replace('10.0.0.', '127.0.0.');
@@ -62,24 +59,24 @@ class Site {
     return readFileSync(join(this.shell.directory, path), 'utf8');
   }
 
-  /** Starts a node as the quick start does, and waits for it. */
+  /** Starts a node as deployment.md does, and waits for it. */
   async start(nodeId: string, cwd = `machines/127.0.0.${nodeId.slice(1)}`): Promise<void> {
-    const command = security.block('Quick start', 2).replace('n1/', `${nodeId}/`);
+    const command = deployment.block('Other supervisors').replace('n1/', `${nodeId}/`);
     const node = this.shell.start(`FLOTILLA_TLS_RELOAD_INTERVAL_MS=100 ${command}`, cwd);
     this.#nodes.set(nodeId, node);
     await vi.waitFor(() => expect(node.output()).toMatch(/^ready /m), patiently);
   }
 
-  /** Starts the initial members and creates the cluster, as the quick start does. */
+  /** Starts the initial members and creates the cluster, as deployment.md does. */
   async create(nodeIds: readonly string[], cwd?: string): Promise<void> {
-    const command = security.block('Quick start', 3).replace('n1/', `${nodeIds[0]}/`);
+    const command = deployment.block('Other supervisors', 1).replace('n1/', `${nodeIds[0]}/`);
     const started = nodeIds.map((nodeId) => this.start(nodeId, cwd));
     await Promise.all([...started, this.shell.run(command, cwd ?? 'machines/127.0.0.1')]);
   }
 
-  /** Points commands at the cluster, as the quick start does. */
+  /** Points commands at the cluster, as deployment.md does. */
   async exportVariables(): Promise<void> {
-    await this.shell.run(security.block('Quick start', 4).replace('flotilla status', ''));
+    await this.shell.run(deployment.block('Connect').replace('flotilla status', ''));
   }
 
   async kill(nodeId: string): Promise<void> {
@@ -150,23 +147,23 @@ class Site {
   }
 }
 
-describe('a cluster from the quick start', () => {
+describe('a cluster from deployment.md', () => {
   let site: Site;
   const run = (script: string) => site.shell.run(script);
   const renewAndCopy = () => run(tls.block('Renew certificates'));
 
   beforeAll(async () => {
     site = await Site.open();
-    await run(security.block('Quick start', 0));
-    await run(security.block('Quick start', 1));
+    await run(initCommand);
+    await run(copyCommand);
     await site.create(['n1', 'n2', 'n3']);
     await site.exportVariables();
   });
   afterAll(() => site.shell.close());
 
   async function expectFaultTolerance(): Promise<void> {
-    const [, shown] = /```text\n +(.*)/.exec(security.markdown)!;
-    await expect.poll(() => run(security.block('Quick start', 4)), sparingly).toContain(shown);
+    const [, shown] = /```text\n(.*)/.exec(deployment.markdown)!;
+    await expect.poll(() => run(deployment.block('Connect')), sparingly).toContain(shown);
   }
 
   test('may lose any one zone', expectFaultTolerance);
@@ -174,7 +171,7 @@ describe('a cluster from the quick start', () => {
   test('reports its status while the zone of the first node is down', async ({ onTestFinished }) => {
     await site.kill('n1');
     onTestFinished(() => site.start('n1'));
-    for (const exported of [security.block('Quick start', 4), `${cluster.block('Cluster changes')}flotilla status`]) {
+    for (const exported of [deployment.block('Connect'), `${cluster.block('Cluster changes')}flotilla status`]) {
       await expect
         .poll(async () => (await site.shell.attempt(exported)).stdout, sparingly)
         .toContain('2 of 3 nodes up');
@@ -182,7 +179,7 @@ describe('a cluster from the quick start', () => {
   });
 
   test("serves an application's token", async () => {
-    await run(security.block('Quick start', 5));
+    await run(deployment.block('Connect', 1));
     expect(await run('flotilla get shop/greeting')).toContain('hello');
   });
 
@@ -316,7 +313,7 @@ test.runIf(hasOpenssl)('certificates from OpenSSL work, and their CA can be rota
     shell.run(`cat ${files} > cluster/ca.pem; for n in 1 2 3; do scp cluster/ca.pem 10.0.0.$n:n$n/; done`);
 
   // Only the tokens and the rest of the configuration come from init.
-  await shell.run(`${security.block('Quick start', 0)}rm cluster/n?/*.pem\n${security.block('Quick start', 1)}`);
+  await shell.run(`${initCommand}rm cluster/n?/*.pem\n${copyCommand}`);
   for (const ca of ['old', 'new']) await shell.run(`mkdir ${ca}; cd ${ca}; ${opensslCa}`);
   await trust('old/ca.pem');
   for (const n of [1, 2, 3]) {
@@ -365,5 +362,5 @@ test('the cert-manager example fits kubernetes.yaml', async ({ onTestFinished })
 });
 
 test('every shell block of the pages has been run', () => {
-  expect([...security.unused(), ...tls.unused(), ...cluster.unused(), ...sizing.unused()]).toEqual([]);
+  expect([...tls.unused(), ...cluster.unused(), ...sizing.unused()]).toEqual([]);
 });

@@ -1,4 +1,4 @@
-/** Follows the migrations in docs/operations/tls.md and docs/operations/authentication.md, under load. */
+/** Follows the migrations in docs/operations/security.md, under load. */
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -16,7 +16,7 @@ const writers = 4;
 const pace = { pauseMs: 50, isNodeStopping: false };
 /** The rows of the page's table of passes. */
 const passes = Array.from(
-  new ManualPage('docs/operations/tls.md').markdown.matchAll(/^\| \d \| `(\w+)` \| `(\w+)` \|/gm),
+  new ManualPage('docs/operations/security.md').markdown.matchAll(/^\| \d \| `(\w+)` \| `(\w+)` \|/gm),
   ([, peer, http]) => ({ peer, http }),
 );
 
