@@ -8,7 +8,7 @@ export const helpGroups: Readonly<Record<string, Examples>> = {
   'Run nodes': {
     dev: ['flotilla dev', 'flotilla dev --nodes 1 --partitions auto --ephemeral'],
     start: ['flotilla start --config n1.json', 'flotilla start --node-id n4 --data data/n4 --join http://db1:7001'],
-    config: ['flotilla config --config n1.json --set logLevel=debug'],
+    config: ['flotilla config --config n1.json --set logLevel=debug', 'flotilla config --describe storage'],
   },
   'Read and write keys': {
     put: ['flotilla put greeting hello --ttl 1h', 'flotilla put logo - --content-type image/png < logo.png'],

@@ -130,10 +130,15 @@ function addStart(program: Command, runNode: (start: NodeStart) => Promise<void>
 function addConfig(program: Command): void {
   nodeOptions(program.command('config'))
     .description('validate the configuration and print each setting with its source')
-    .action(async (options: NodeOptions) => {
+    .option('--describe [name]', 'print the meaning, default, range and value of a setting, a section, or all settings')
+    .action(async (options: NodeOptions & { readonly describe?: string | true }, command: Command) => {
       const loaded = await configurationOf(options);
       if (loaded.type === 'bad') return;
       for (const notice of loaded.notices) process.stderr.write(`flotilla: ${notice}\n`);
+      if (options.describe !== undefined) {
+        const { describeSettings } = await import('./describe-settings.ts');
+        return describeSettings(command, options.describe, loaded.settings);
+      }
       const rows = loaded.settings.map(
         ({ path, value, source }) => [oneWord(path), oneWord(JSON.stringify(value)), source] as const,
       );

@@ -1,6 +1,6 @@
 /**
  * The functions that declare settings. A declaration is the only source of a setting's type, default, validation and
- * row in the manual (config/build/settings-reference.js). The function gives the type and unit.
+ * documentation (`reference-text.ts`). The function gives the type and unit.
  */
 import { withUnit, type Unit } from './units.ts';
 
@@ -14,7 +14,10 @@ export const dayMs = 24 * hourMs;
 type Options<Value> = Default<Value> & {
   /** Markdown for the reference. */
   readonly description: string;
-  /** Operators use this setting, so it is in configuration.md. The others are in advanced-settings.md. */
+  /**
+   * An operator has a reason to change this setting, for example because a page, an alert or a message says so. It is
+   * listed in configuration.md. Only `flotilla config --describe` documents the others.
+   */
   readonly public?: true;
 };
 

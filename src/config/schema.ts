@@ -69,7 +69,7 @@ export const configSchema = section('The settings of a node.', {
     public: true,
     description:
       'Location of this node. Replicas are spread over different `zone` and `host` values where possible. ' +
-      'A [change](../operations/zones.md#change-labels) applies after a restart.',
+      'A [change](../operations/cluster.md#change-labels) applies after a restart.',
   }),
   applyLabels: boolean({
     default: false,

@@ -4,9 +4,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import * as fc from 'fast-check';
 import { afterAll, describe, expect, it } from 'vitest';
-import { readPages } from '../../config/build/settings-reference.js';
 import { loadConfiguration, type ConfigurationResult } from '../../src/config/configuration.ts';
 import { parseDuration, parseSize } from '../../src/config/quantities.ts';
+import { formatDefault, formatRange } from '../../src/config/reference-text.ts';
 import { configKeys, environmentName } from '../../src/config/schema.ts';
 import { withUnit } from '../../src/config/units.ts';
 import { readValue } from '../../src/config/values.ts';
@@ -113,15 +113,11 @@ describe.each([
   });
 });
 
+/** What configuration.md and `flotilla config --describe` show. */
 function referenceRows() {
-  const rows = Object.values(readPages())
-    .join('\n')
-    .replaceAll('`', '')
-    .split('\n')
-    .map((line) => line.split(' | '));
   return [...configKeys].map(([path, declaration]) => {
-    const [, defaultText, rangeText] = rows.find(([first]) => first === `| ${path}`)!;
-    return { path, declaration, defaultText: defaultText!, rangeText: rangeText! };
+    const defaultText = formatDefault(declaration).replaceAll('`', '');
+    return { path, declaration, defaultText, rangeText: formatRange(declaration) };
   });
 }
 

@@ -8,7 +8,7 @@ const sha256: Format = {
   check: { type: 'string', pattern: '^[0-9A-Fa-f]{64}$' },
 };
 
-export const auth = section('Tokens and roles. See [Authentication](../operations/authentication.md).', {
+export const auth = section('Tokens and roles. See [Authentication](../operations/security.md#authentication).', {
   required: boolean({
     default: false,
     public: true,
@@ -49,6 +49,7 @@ export const auth = section('Tokens and roles. See [Authentication](../operation
   auditLinesMax: integer({
     default: 20,
     range: [1, 100_000],
+    public: true,
     description: 'Audit lines per second for each of 401 and 403. Changes get ten times this.',
   }),
 });

@@ -8,12 +8,12 @@ const origins: Format = {
   check: { type: 'array', items: { type: 'string' } },
 };
 
-export const cors = section('Requests from web pages. See [Browsers](../guides/browsers.md).', {
+export const cors = section('Requests from web pages. See [Browsers](../guides/other-languages.md#browsers).', {
   origins: setting<readonly string[]>(origins, {
     default: [],
     public: true,
     description:
-      'Origins whose [web pages](../guides/browsers.md) may read, write and watch keys, and use leases and locks. ' +
-      'They cannot administer the cluster.',
+      'Origins whose [web pages](../guides/other-languages.md#browsers) may read, write and watch keys, and use ' +
+      'leases and locks. They cannot administer the cluster.',
   }),
 });

@@ -16,7 +16,7 @@ export const limits = section(description, {
     default: MiB,
     range: [1, 64 * MiB],
     public: true,
-    description: 'Maximum size of a value.',
+    description: 'Maximum size of a value. The memory budget for large requests is at least 16 times this.',
   }),
   commandBytesMax: bytes({
     default: 4 * MiB,
@@ -73,6 +73,7 @@ export const limits = section(description, {
   streamStallTimeoutMs: milliseconds({
     default: 30_000,
     range: [100, hourMs],
+    public: true,
     description: 'Time that a client may read nothing of a response. A backup gets 30 times as long.',
   }),
   unreadBytesMax: bytes({
@@ -88,6 +89,7 @@ export const limits = section(description, {
   headerBytesMax: bytes({
     default: 16 * KiB,
     range: [KiB, MiB],
+    public: true,
     description: 'Size of the request headers, plus about 51 bytes per partition for watch cursors.',
   }),
   urlBytesMax: bytes({
@@ -99,6 +101,7 @@ export const limits = section(description, {
   contentTypeBytesMax: bytes({
     default: 255,
     range: [1, 4 * KiB],
+    public: true,
     description: 'Size of a stored Content-Type.',
   }),
   requestTimeoutMsDefault: milliseconds({
@@ -112,6 +115,7 @@ export const limits = section(description, {
   requestTimeoutMsMax: milliseconds({
     default: 60_000,
     range: [1, 10 * minuteMs],
+    public: true,
     description: 'Longest request timeout. At least `limits.requestTimeoutMsDefault`.',
   }),
   headersTimeoutMs: milliseconds({
@@ -122,6 +126,7 @@ export const limits = section(description, {
   receiveTimeoutMs: milliseconds({
     default: 30_000,
     range: [1, hourMs],
+    public: true,
     description: 'Time to send the whole request. At least `limits.headersTimeoutMs`.',
   }),
   keepAliveTimeoutMs: milliseconds({
@@ -155,6 +160,7 @@ export const limits = section(description, {
   requestsMax: integer({
     default: 4096,
     range: [1, 1_000_000],
+    public: true,
     description: 'Requests in flight. Beyond it, heavy callers get 429, and beyond 1.5 to 1.75 times as many, all do.',
   }),
   writeWaitMs: milliseconds({
@@ -222,6 +228,7 @@ export const limits = section(description, {
   statusTimeoutMs: milliseconds({
     default: 500,
     range: [1, minuteMs],
+    public: true,
     description: 'Time for a node to report its status before it shows as unreachable.',
   }),
   staleReadTimeoutMs: milliseconds({

@@ -42,6 +42,7 @@ export const raft = section(description, {
   uncommittedBytesMax: bytes({
     default: 16 * MiB,
     range: [KiB, GiB],
+    public: true,
     description: 'Uncommitted entries before proposals are rejected. At least `limits.commandBytesMax`.',
   }),
   applyBytesMax: bytes({
@@ -102,11 +103,13 @@ export const raft = section(description, {
   logKeepEntries: integer({
     default: 10_000,
     range: [1, 100_000_000],
+    public: true,
     description: 'Applied entries retained, so that watches and followers can resume.',
   }),
   logKeepBytes: bytes({
     default: 16 * MiB,
     range: [64 * KiB, 64 * GiB],
+    public: true,
     description:
       'Size of those entries. A whole node retains up to 64 times this, or just this while its disk is low and all ' +
       'peers are connected.',
@@ -114,6 +117,7 @@ export const raft = section(description, {
   logBytesMax: bytes({
     default: 64 * MiB,
     range: [64 * KiB, 64 * GiB],
+    public: true,
     description:
       'Log retained for a watch or a follower. A node retains 64 times this, all of which a replica that is ' +
       'catching up may use. At least `raft.logKeepBytes`.',

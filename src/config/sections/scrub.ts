@@ -25,6 +25,7 @@ export const scrub = section(description, {
     // This rate uses about 3% of a core.
     default: 2 * MiB,
     range: [64 * KiB, 64 * GiB],
+    public: true,
     description: 'Read rate per node. The default covers 170 GiB a day.',
   }),
   pieceBytes: bytes({

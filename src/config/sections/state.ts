@@ -8,28 +8,35 @@ export const state = section(description, {
     // Other writes run between sweeps.
     default: 1000,
     range: [1, 10_000],
-    description: 'Items removed by one sweep, and expired keys passed by one step of a scan.',
+    public: true,
+    description:
+      'Expired keys and idempotency records that one sweep, which is a log entry, removes. It also limits the ' +
+      'expired keys that one step of a scan passes.',
   }),
   sweepItemsUnhurried: integer({
     // Each item costs about 50 µs of CPU time across all replicas.
     default: 100,
     range: [1, 10_000],
-    description: 'Items per sweep while none is overdue.',
+    public: true,
+    description: 'Items per sweep while none is overdue by `state.sweepLateMs`.',
   }),
   sweepPercent: integer({
     default: 15,
     range: [1, 100],
+    public: true,
     description: "Share of a partition's time spent sweeping while no item is overdue.",
   }),
   sweepLateMs: milliseconds({
     // Expiry must not outpace removal. This is log time.
     default: 1_800_000,
     range: [0, dayMs],
+    public: true,
     description: 'Time after expiry at which an item is overdue, and sweeps run at full speed.',
   }),
   sweepTimeoutMs: milliseconds({
     default: 5000,
     range: [10, minuteMs],
+    public: true,
     description: 'Time for a sweep to be applied before it is retried.',
   }),
   idempotencyRetentionMs: milliseconds({

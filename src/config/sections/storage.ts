@@ -42,17 +42,20 @@ export const storage = section(description, {
   pendingBytesMax: bytes({
     default: 64 * MiB,
     range: [MiB, 4 * GiB],
+    public: true,
     description: 'Data not yet durable before proposals are rejected. At least `storage.batchBytesMax`.',
   }),
   batchBytesMax: bytes({
     default: 8 * MiB,
     range: [64 * KiB, 256 * MiB],
+    public: true,
     description: 'Size of one write batch. At least `limits.commandBytesMax`.',
   }),
   writeBufferBytes: bytes({
     // A smaller memtable improves tail latency, but lowers throughput.
     default: 24 * MiB,
     range: [MiB, GiB],
+    public: true,
     description: "LevelDB's memtable. A larger one is flushed less often, but slows startup.",
   }),
   tableBytesMax: bytes({
@@ -68,6 +71,7 @@ export const storage = section(description, {
     // calls. A cold get from a mapped table reads as much with either size.
     default: 32 * KiB,
     range: [KiB, MiB],
+    public: true,
     description: 'Size of a table block, the unit of reads and checksums.',
   }),
   logSegmentBytes: bytes({
@@ -131,6 +135,7 @@ export const storage = section(description, {
   setAsideMax: integer({
     default: 3,
     range: [0, 1000],
+    public: true,
     description: 'Quarantined data directories. A node that needs another exits, and deletes nothing.',
   }),
   replicasInDoubtMax: integer({

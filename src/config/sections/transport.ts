@@ -8,6 +8,7 @@ export const transport = section(description, {
   peerQueueBytesMax: bytes({
     default: 32 * MiB,
     range: [MiB, 4 * GiB],
+    public: true,
     description:
       'Data queued per peer and lane before messages are dropped and requests fail. At least ' +
       '`transport.frameBytesMax`.',
@@ -15,6 +16,7 @@ export const transport = section(description, {
   frameBytesMax: bytes({
     default: 8 * MiB,
     range: [64 * KiB, 256 * MiB],
+    public: true,
     description:
       'Payload of one frame. At least `limits.commandBytesMax` plus the larger of `raft.appendBytesMax` and ' +
       '`snapshots.chunkBytes`.',
@@ -32,6 +34,7 @@ export const transport = section(description, {
   silenceTimeoutMs: milliseconds({
     default: 3000,
     range: [50, 10 * minuteMs],
+    public: true,
     description: 'Time without input before a connection is closed. At least 3 heartbeat intervals.',
   }),
   reconnectDelayMsMin: milliseconds({
