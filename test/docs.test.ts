@@ -67,12 +67,13 @@ test('every link in a message, an alert, a help text or a comment resolves', () 
   expect(links.filter(({ link }) => !resolves('README.md', link))).toEqual([]);
 });
 
+// The changelog says which page took the sections of one that was merged.
 test('the sections that released messages and alerts name still exist', () => {
   const links = [
-    'archive.md#monitor-it',
-    'authentication.md#enable-tokens-on-a-running-cluster',
-    'authentication.md#lost-admin-token',
-    'authentication.md#rotate-a-token',
+    'backup.md#monitor-it',
+    'security.md#enable-tokens-on-a-running-cluster',
+    'security.md#lost-admin-token',
+    'security.md#rotate-a-token',
     'backup.md#if-a-restore-is-interrupted',
     'backup.md#schedule-backups',
     'cluster.md#leader-placement',
@@ -84,9 +85,9 @@ test('the sections that released messages and alerts name still exist', () => {
     'recovery.md#recover-from-a-lost-majority',
     'recovery.md#requests-are-slow-or-fail',
     'recovery.md#restore-a-quarantined-majority',
-    'tls.md#move-a-running-cluster-to-tls',
-    'tls.md#renew-certificates',
-    'tls.md#rotate-the-ca',
+    'security.md#move-a-running-cluster-to-tls',
+    'security.md#renew-certificates',
+    'security.md#rotate-the-ca',
     'upgrade.md#restart-and-upgrade',
   ];
   expect(links.filter((link) => !resolves('README.md', `docs/operations/${link}`))).toEqual([]);
@@ -118,7 +119,7 @@ test('errors.md lists every client code', () => {
 });
 
 test('errors.md lists every archive code', () => {
-  const [, section = ''] = read('docs/reference/errors.md').split('## Archive codes');
+  const section = between(read('docs/reference/errors.md'), '## Archive codes', '\n## ');
   const [union] = captures(read('src/archive/archive-error.ts'), /type ArchiveErrorCode =([^;]+)/g);
   expect(captures(section, /^\| `(\w+)`/gm).sort()).toEqual(captures(union!, /'(\w+)'/g).sort());
 });
@@ -140,9 +141,9 @@ test('command-line.md lists every command', () => {
 describe('the lists of names', () => {
   const metrics = read('docs/reference/metrics.md');
 
-  test('authentication.md lists every audited action', () => {
+  test('security.md lists every audited action', () => {
     const actions = captures(sourcesIn('src/server/'), /\baction(?::| =) '([\w.]+)'/g);
-    const listed = between(read('docs/operations/authentication.md'), '| Actions |', '\n\n');
+    const listed = between(read('docs/operations/security.md'), '| Actions |', '\n\n');
     expectSameNames(codeSpans(listed), actions);
   });
 
@@ -180,12 +181,13 @@ describe('the lists of names', () => {
     expectSameNames(firstColumn(between(read('docs/operations/monitoring.md'), '## Doctor', '\n#')), checks);
   });
 
-  test('warnings.md lists every code of a process warning', () => {
+  test('errors.md lists every code of a process warning', () => {
     const codes = captures(
       ['src/client/', 'src/libraries/', 'src/embedded/', 'src/archive/'].map(sourcesIn).join(),
       /'(FLOTILLA_\w+)'/g,
     );
-    expectSameNames(captures(read('docs/reference/warnings.md'), /^\| `(\w+)`/gm), codes);
+    const section = between(read('docs/reference/errors.md'), '## Warnings', '\n## ');
+    expectSameNames(captures(section, /^\| `(\w+)`/gm), codes);
   });
 });
 

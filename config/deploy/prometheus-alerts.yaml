@@ -280,7 +280,7 @@ groups:
         annotations:
           summary: 'The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}.'
           description: Renew it. Clients and other nodes refuse an expired certificate.
-          runbook: docs/operations/tls.md#renew-certificates
+          runbook: docs/operations/security.md#renew-certificates
 
       - alert: FlotillaCertificateReloadFailed
         expr: flotilla_tls_reload_failed == 1
@@ -289,7 +289,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} cannot load its TLS files.'
           description: It still uses the previous ones, but would not start again. Its log gives the reason.
-          runbook: docs/operations/tls.md#renew-certificates
+          runbook: docs/operations/security.md#renew-certificates
 
       - alert: FlotillaTokenExpiring
         expr: max by (job, token_id) (flotilla_auth_token_expiry_timestamp_seconds) - time() < 7 * 86400
@@ -298,7 +298,7 @@ groups:
         annotations:
           summary: 'Token {{ $labels.token_id }} expires in {{ $value | humanizeDuration }}.'
           description: Find it with "flotilla token ls". Run "flotilla token rotate", or revoke it if it is unused.
-          runbook: docs/operations/authentication.md#rotate-a-token
+          runbook: docs/operations/security.md#rotate-a-token
 
       # A node forgets the time when it restarts, hence the range. A time in the future is from a wrong clock, and is
       # ignored. A cluster that reports no backup at all counts only once it has been scraped for 26 hours. Remove this
@@ -336,7 +336,7 @@ groups:
         annotations:
           summary: 'The continuous backup has stored no point for 10 minutes.'
           description: Check that the backup process runs, read its log, and check the clocks of the nodes.
-          runbook: docs/operations/archive.md#monitor-it
+          runbook: docs/operations/backup.md#monitor-it
 
       - alert: FlotillaTransactionStalled
         expr: flotilla_txn_oldest_unresolved_seconds > 30

@@ -572,7 +572,7 @@ tests:
             exp_annotations:
               summary: The node certificate of n1 expires in 10d 0h 0m 0s.
               description: Renew it. Clients and other nodes refuse an expired certificate.
-              runbook: docs/operations/tls.md#renew-certificates
+              runbook: docs/operations/security.md#renew-certificates
 
   - name: one node cannot reload
     interval: 1m
@@ -588,7 +588,7 @@ tests:
             exp_annotations:
               summary: n1 cannot load its TLS files.
               description: It still uses the previous ones, but would not start again. Its log gives the reason.
-              runbook: docs/operations/tls.md#renew-certificates
+              runbook: docs/operations/security.md#renew-certificates
 
   - name: one token lasts 6 more days, another 8
     interval: 1m
@@ -614,7 +614,7 @@ tests:
             exp_annotations:
               summary: Token a expires in 6d 0h 0m 0s.
               description: Find it with "flotilla token ls". Run "flotilla token rotate", or revoke it if it is unused.
-              runbook: docs/operations/authentication.md#rotate-a-token
+              runbook: docs/operations/security.md#rotate-a-token
 
   - name: a transaction stays unresolved
     interval: 1m

@@ -67,7 +67,7 @@ tests:
             exp_annotations:
               summary: The continuous backup has stored no point for 10 minutes.
               description: Check that the backup process runs, read its log, and check the clocks of the nodes.
-              runbook: docs/operations/archive.md#monitor-it
+              runbook: docs/operations/backup.md#monitor-it
 
   - name: a continuous backup starts at 1 h, and stores its first point at 2 h
     interval: 5m

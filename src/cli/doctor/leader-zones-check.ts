@@ -5,7 +5,7 @@ import type { Observation } from './observation.ts';
 
 type ZonesObservation = Pick<Observation, 'status' | 'stats'>;
 
-const manual = 'See docs/operations/zones.md#leader-zones.';
+const manual = 'See docs/operations/cluster.md#leader-zones.';
 
 /** Returns nothing if no node has the setting. */
 export function leaderZoneFindings({ status, stats }: ZonesObservation): Finding[] {

@@ -53,7 +53,7 @@ export const certificates: Check = ({ status, stats, nowMs }) => {
   const exposed = status.nodes.filter(({ http }) => !usesTls(http) && !isLoopback(http)).map(({ nodeId }) => nodeId);
   const plaintext = warn(
     `no TLS on ${exposed.join(', ')}`,
-    'Traffic can be read and altered. See docs/operations/tls.md#move-a-running-cluster-to-tls.',
+    'Traffic can be read and altered. See docs/operations/security.md#move-a-running-cluster-to-tls.',
   );
   const hasCertificates = !(stats instanceof FlotillaError) && stats.some((node) => node.certificate !== undefined);
   if (!hasCertificates && !status.nodes.some(({ http }) => usesTls(http))) {

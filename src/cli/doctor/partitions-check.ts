@@ -8,7 +8,7 @@ import { hasOnePreferredNode } from './leader-zones-check.ts';
 import type { Observation } from './observation.ts';
 import { sustainedMean, utilizationMax } from './sustained-load.ts';
 
-const manual = 'See docs/operations/partitions.md.';
+const manual = 'See docs/operations/cluster.md#partitions.';
 
 export const partitions: Check = (observed) => {
   const { status, partitioning } = observed;

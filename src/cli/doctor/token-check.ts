@@ -29,11 +29,11 @@ export const tokens: Check = ({ status, stats, nowMs }) => {
         warn(
           `no token is required on ${open.join(', ')}`,
           'Any client that connects can read, change and delete everything. ' +
-            'See docs/operations/authentication.md#enable-tokens-on-a-running-cluster.',
+            'See docs/operations/security.md#enable-tokens-on-a-running-cluster.',
         ),
       open.length === 0 &&
         nodes.every(({ adminTokens }) => adminTokens === 0) &&
-        warn('there is no valid admin token', 'See docs/operations/authentication.md#lost-admin-token.'),
+        warn('there is no valid admin token', 'See docs/operations/security.md#lost-admin-token.'),
       ...Object.entries(joinTokenProblems).map(([state, problem]) => {
         const ids = nodes.filter(({ joinToken }) => joinToken === state).map(({ id }) => id);
         return (
@@ -41,7 +41,7 @@ export const tokens: Check = ({ status, stats, nowMs }) => {
           warn(
             `the join token of ${ids.join(', ')} ${problem}`,
             'Without a valid one, a node cannot rejoin after losing its data, and on Kubernetes its pod stays ' +
-              'Terminating when it is deleted. See docs/operations/authentication.md#rotate-the-join-token.',
+              'Terminating when it is deleted. See docs/operations/security.md#rotate-the-join-token.',
           )
         );
       }),

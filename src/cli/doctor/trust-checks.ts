@@ -57,7 +57,7 @@ function rejected(nodes: Holders): Finding[] {
       ? []
       : fail(
           `the CA file of ${verifiers} lacks the CA of ${subjects}`,
-          'These nodes cannot connect again. Give every node a CA file with both CAs. See docs/operations/tls.md#rotate-the-ca.',
+          'These nodes cannot connect again. Give every node a CA file with both CAs. See docs/operations/security.md#rotate-the-ca.',
         ),
   );
 }

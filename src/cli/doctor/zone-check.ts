@@ -18,7 +18,7 @@ function labelFindings({ status, stats }: Observation): Finding[] {
   const members = status.nodes.filter(({ state }) => state !== 'removed');
   const configured = new Map(stats instanceof FlotillaError ? [] : stats.map(({ id, zone }) => [id, zone]));
   const unapplied = members.filter(({ nodeId, labels: { zone = '' } }) => (configured.get(nodeId) ?? zone) !== zone);
-  const manual = 'See docs/operations/zones.md#change-labels.';
+  const manual = 'See docs/operations/cluster.md#change-labels.';
   const findings = similarZones(members.map(({ labels }) => labels['zone'])).map((problem) =>
     warn(problem, `Spell each zone in one way. ${manual}`),
   );

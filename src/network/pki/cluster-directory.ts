@@ -124,7 +124,7 @@ function requireCaFits({ directory, ca }: Issuer, remedy: string): void {
   if (unfit.length === 0) return;
   throw new SetupError(
     `the CA has changed, and nodes with new files could not connect to those with the files in ${unfit.join(', ')}. ` +
-      `${remedy}. To replace the CA without an outage, see docs/operations/tls.md#rotate-the-ca.`,
+      `${remedy}. To replace the CA without an outage, see docs/operations/security.md#rotate-the-ca.`,
   );
 }
 

@@ -6,7 +6,7 @@ import { hasKubernetes } from './support/control-plane.ts';
 import { Site } from './support/site.ts';
 
 const page = new ManualPage('docs/operations/kubernetes.md');
-const authentication = new ManualPage('docs/operations/authentication.md');
+const authentication = new ManualPage('docs/operations/security.md');
 const patience = { timeout: 120_000, interval: 500 };
 let site: Site;
 

@@ -1,10 +1,15 @@
 /** The curl, command-line and client examples of the manual print what it shows. The pages share one cluster. */
-import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { ManualTerminal } from '../support/manual-terminal.ts';
+import { readManual, type PagePart } from '../support/manual-text.ts';
 import { recipeCases } from './recipes.ts';
 
-const read = (page: string) => readFileSync(new URL(`../../../${page}`, import.meta.url), 'utf8');
+/** Other tests run the sections that these omit. */
+const parts: Record<string, PagePart> = {
+  'docs/operations/backup.md': { except: ['From an application'] },
+  'docs/guides/designing-keys.md': { except: ['Recipes'] },
+};
+const read = (page: string) => readManual(page, parts[page]);
 
 let terminal: ManualTerminal;
 beforeAll(async () => {
@@ -18,13 +23,14 @@ test.each([
   ['docs/guides/adapters.md', 2],
   ['docs/reference/errors.md', 1],
   ['docs/reference/command-line.md', 12],
-  ['docs/guides/migration.md', 8],
+  ['docs/reference/configuration.md', 1],
+  ['docs/guides/migration.md', 4],
   ['docs/guides/configuration.md', 12],
   ['docs/operations/monitoring.md', 2],
   ['docs/reference/metrics.md', 1],
   ['docs/guides/client.md', 16],
-  ['docs/guides/collections.md', 9],
-  ['docs/guides/queue.md', 8],
+  ['docs/guides/collections.md', 8],
+  ['docs/guides/queue.md', 7],
   ['docs/reference/client.md', 4],
   ['docs/operations/backup.md', 5],
   ['docs/guides/designing-keys.md', 4],
@@ -33,13 +39,6 @@ test.each([
 });
 
 describe('the recipes do what their text claims', () => recipeCases(() => terminal));
-
-test('each recipe is a complete program', async () => {
-  const recipes = read('docs/guides/recipes.md').split(/^## /m);
-  let examples = 0;
-  for (const recipe of recipes) examples += await terminal.runExamples(recipe);
-  expect(examples).toBeGreaterThanOrEqual(6);
-});
 
 // Last, because it destroys the cluster.
 test('forced recovery serves the data of the only survivor', async () => {

@@ -9,18 +9,18 @@ import { ManualPage, PageShell } from '../support/page-shell.ts';
 const page = new ManualPage('docs/operations/cluster.md', { only: ['Zones and regions'] });
 
 test('the cluster in three zones says what it survives, and serves without a leader zone', async () => {
-  const security = new ManualPage('docs/operations/security.md');
-  const quickStart = (step: number) => security.block('Quick start', step - 1);
+  const deployment = new ManualPage('docs/operations/deployment.md');
   const shell = await PageShell.open();
   onTestFinished(() => shell.close());
   const port = await freePortBlock([0, 100]);
   shell.replace(/=10\.0\.0\.(\d)/g, `=127.0.0.$1:${port}:${port + 100}`);
   shell.replace(/10\.0\.0\.(\d):7001/g, `127.0.0.$1:${port}`);
   await shell.run(page.block('Create a cluster in three zones'));
-  const nodes = ['n1', 'n2', 'n3'].map((nodeId) => shell.start(quickStart(3).replace('n1', nodeId), 'cluster'));
-  await shell.run(quickStart(4), 'cluster');
+  const start = deployment.block('Other supervisors');
+  const nodes = ['n1', 'n2', 'n3'].map((nodeId) => shell.start(start.replace('n1', nodeId), 'cluster'));
+  await shell.run(deployment.block('Other supervisors', 1), 'cluster');
   const [, shown] = /```text\n(.*?)```/s.exec(page.markdown)!;
-  await expect.poll(() => shell.run(quickStart(5)), { timeout: 120_000, interval: 1000 }).toContain(shown);
+  await expect.poll(() => shell.run(deployment.block('Connect')), { timeout: 120_000, interval: 1000 }).toContain(shown);
 
   nodes[1]!.child.kill('SIGKILL');
   await nodes[1]!.finished;
