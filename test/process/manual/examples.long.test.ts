@@ -18,7 +18,7 @@ beforeAll(async () => {
 afterAll(() => terminal.close());
 
 test.each([
-  ['README.md', 7],
+  ['README.md', 6],
   ['docs/reference/http-api.md', 46],
   ['docs/guides/adapters.md', 2],
   ['docs/reference/errors.md', 1],
