@@ -115,6 +115,7 @@ export default defineConfig({
     // Workers run whole nodes too, and collect garbage less often with a node's flags.
     execArgv: nodeFlags,
     // Otherwise each project transforms the sources again. The key includes a module's id, which holds any patch.
+    // The cache is in `node_modules`, and `npx vitest --clearCache` empties it.
     fsModuleCache: true,
     // A shared server decides once whether Node.js loads a source, so a worker could get two copies of a module.
     sharedViteServer: false,

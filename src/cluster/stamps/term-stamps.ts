@@ -113,7 +113,10 @@ export class TermStamps implements TermStampService {
     }
   }
 
-  /** Sends one request per peer for this turn's checks, and reports the settled ones. */
+  /**
+   * Sends one request per peer for this turn's checks, and reports the settled ones. It sends a request even while an
+   * earlier one is in flight, so a read never waits for two round trips.
+   */
   drive(): void {
     for (const [nodeId, peer] of this.#peers) if (peer.unsent.length > 0) this.#sendRound(nodeId, peer);
     const settled = this.#settled;

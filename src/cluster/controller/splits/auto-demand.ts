@@ -1,6 +1,7 @@
 /**
  * Whether the cluster needs more partitions to use its nodes. A split is final, and makes listings and transactions
  * cost more, so more nodes alone are no reason: the store must also be large, or a leader must have been busy for long.
+ * The load comes from the history that each node keeps, so it outlasts a change of controller.
  */
 import { historyLimits } from '../../../api/limits.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
