@@ -15,9 +15,15 @@ const descriptionWidth = 78;
 
 /** `name` is a setting or a section, or true for all of them. */
 export function describeSettings(command: Command, name: string | true, settings: readonly Setting[]): void {
-  const entries = entriesOf(configSchema, '').filter(([path]) => name === true || `${path}.`.startsWith(`${name}.`));
+  // The names of labels are the operator's own.
+  const wanted = name !== true && name.startsWith('labels.') ? 'labels' : name;
+  const entries = entriesOf(configSchema, '').filter(
+    ([path]) => wanted === true || `${path}.`.startsWith(`${wanted}.`),
+  );
   if (name !== true && entries.length === 0) {
-    command.error(`flotilla: unknown setting ${JSON.stringify(name)}${suggestion(name)}`);
+    command.error(
+      `flotilla: unknown setting ${JSON.stringify(name)}${suggestion(name) || '. Omit the name to see all settings'}`,
+    );
   }
   const help = command.createHelp();
   const blocks = entries.map(([path, schema]) => {

@@ -24,6 +24,10 @@ it('describes a section and its settings, also those without a value', async () 
   expect(stdout).toContain('Value:   not set');
 });
 
+it('describes the labels for the name of one', async () => {
+  expect(namesIn((await runInProcess(['config', '--describe', 'labels.zone'])).stdout)).toEqual(['labels']);
+});
+
 it('describes every setting in plain text if it gets no name', async () => {
   const { stdout } = await runInProcess(['config', '--describe']);
   expect(namesIn(stdout).filter((name) => configKeys.has(name))).toEqual([...configKeys.keys()]);

@@ -127,7 +127,7 @@ function outdatedReserves({ nodes, inventory }: Issued): string[] {
     const earlier = onHost.filter((other) => !nodes.includes(other));
     if (earlier.length === 0) return [];
     const storage = JSON.stringify(sharedDiskReserves(onHost.length));
-    return `${node.host} also runs ${names({ nodes: earlier })}. If the nodes share a volume, set there: "storage": ${storage}`;
+    return `${node.host} also runs ${names({ nodes: earlier })}. If the nodes share a volume, set this in the configuration of each: "storage": ${storage}`;
   });
   return [...new Set(lines)];
 }

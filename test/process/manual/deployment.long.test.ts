@@ -28,7 +28,11 @@ afterEach(() => shell.close());
 
 /** The command of a unit, as systemd passes it on. */
 function commandOf(unit: string): string {
-  return /(?<=^ExecStart=).*/m.exec(deployFile(unit).replaceAll('\\\n', ' ').replaceAll('$$', () => '$'))![0];
+  return /(?<=^ExecStart=).*/m.exec(
+    deployFile(unit)
+      .replaceAll('\\\n', ' ')
+      .replaceAll('$$', () => '$'),
+  )![0];
 }
 
 /** Waits until the script's doctor finds no problem, apart from those of the machine that runs the test. */
@@ -50,7 +54,10 @@ test('three machines with systemd get a secure cluster with a backup', async () 
   shell.replace(' -o flotilla', '');
   shell.define('scp', scp);
   shell.define('useradd', '');
-  shell.define('systemctl', 'case $3 in *@*) unit=${3%@*}@.service ;; *) unit=$3 ;; esac; test -f etc/systemd/system/$unit');
+  shell.define(
+    'systemctl',
+    'case $3 in *@*) unit=${3%@*}@.service ;; *) unit=$3 ;; esac; test -f etc/systemd/system/$unit',
+  );
 
   await shell.run(page.block('Create the configuration'));
   await shell.run(page.block('Create the configuration', 1));
@@ -69,7 +76,9 @@ test('three machines with systemd get a secure cluster with a backup', async () 
   await shell.run(page.block('Connect', 1));
   const client = new URL('../../../src/client/connect.ts', import.meta.url).href;
   const program = /```js\n(.*?)```/s.exec(page.markdown)![1]!.replace("'flotilla'", JSON.stringify(client));
-  expect(await shell.run(`'${process.execPath}' --input-type=module <<'END'\n${program}END`, 'cluster')).toBe('hello\n');
+  expect(await shell.run(`'${process.execPath}' --input-type=module <<'END'\n${program}END`, 'cluster')).toBe(
+    'hello\n',
+  );
 
   await shell.run(page.block('Keep a backup'));
   await shell.run(`${page.block('Keep a backup', 1)}mkdir var/lib/flotilla-archive`, machine(3));
@@ -84,7 +93,8 @@ test('three machines with systemd get a secure cluster with a backup', async () 
   expect(await shell.run(page.block('Keep a backup', 2), machine(3))).toMatch(/^verified /m);
 
   await shell.run(page.block('Set up alerts'));
-  const scrape = 'curl -f --cacert ca.pem -H "Authorization: Bearer $(cat monitor.token)" https://10.0.0.1:7001/metrics';
+  const scrape =
+    'curl -f --cacert ca.pem -H "Authorization: Bearer $(cat monitor.token)" https://10.0.0.1:7001/metrics';
   await expect.poll(() => shell.run(scrape, 'cluster'), sparingly).toMatch(/^flotilla_ready\S* 1$/m);
   await expectHealthy(page.block('Check the cluster'));
 });

@@ -20,7 +20,9 @@ test('the cluster in three zones says what it survives, and serves without a lea
   const nodes = ['n1', 'n2', 'n3'].map((nodeId) => shell.start(start.replace('n1', nodeId), 'cluster'));
   await shell.run(deployment.block('Other supervisors', 1), 'cluster');
   const [, shown] = /```text\n(.*?)```/s.exec(page.markdown)!;
-  await expect.poll(() => shell.run(deployment.block('Connect')), { timeout: 120_000, interval: 1000 }).toContain(shown);
+  await expect
+    .poll(() => shell.run(deployment.block('Connect')), { timeout: 120_000, interval: 1000 })
+    .toContain(shown);
 
   nodes[1]!.child.kill('SIGKILL');
   await nodes[1]!.finished;
