@@ -97,7 +97,7 @@ def get(key):
 
 
 def put(key, value, condition=None):
-    # Without a Content-Type, urllib would have the value stored as a form.
+    # Without a Content-Type, urllib would label the value as a form.
     headers = {"Content-Type": "text/plain; charset=utf-8", **(condition or {})}
     request("PUT", key_path(key), value.encode(), headers)
 

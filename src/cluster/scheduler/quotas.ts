@@ -7,7 +7,7 @@
 
 export type QuotaName = keyof Quotas['refusals'];
 
-/** Starts every refusal. A leader's refusal reaches the other nodes only as text, so never reword it. */
+/** Every refusal contains it. A leader's refusal reaches the other nodes only as text, so never reword it. */
 const detailPrefix = 'Token quota reached: ';
 
 /** One per node. */

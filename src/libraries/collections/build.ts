@@ -1,6 +1,6 @@
 /**
  * Builds, repairs and drops indexes. A build adds the entries that records lack, and then deletes the entries that no
- * record has. Neither pass compares a record, so writers cannot starve it.
+ * record has. A pass compares a record only to store a new default or transform, so writers cannot starve it.
  *
  * Safety: a build first announces the index, and waits until every writer maintains it (`index-list.ts`). A writer then
  * writes an entry whenever it gives a record that value or another expiry. The first pass may add an entry for a value

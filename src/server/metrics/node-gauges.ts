@@ -66,7 +66,7 @@ export class NodeGauges {
       ),
       gauge(
         'writes_under_way_max',
-        'writes: current limit on in-flight writes, based on measured disk throughput. +Inf while the disk keeps up.',
+        'writes: current limit on in-flight writes, based on measured disk throughput. +Inf until that is known.',
         ({ writesUnderWayMax }) => writesUnderWayMax,
       ),
       gauge(

@@ -165,7 +165,7 @@ export class HttpGauges {
     const registers = [registry];
     this.#requests = new Gauge({
       name: 'flotilla_http_requests_in_flight',
-      help: 'Gauge, requests: in flight on this node, excluding watches. Limited by limits.requestsMax.',
+      help: 'Gauge, requests: in flight on this node, excluding watches, backups and lock acquisitions. Limited by limits.requestsMax.',
       registers,
     });
     this.#connections = new Gauge({
