@@ -1,11 +1,10 @@
 /**
- * Runs the comparisons with other stores and with the last release, and saves their results as one run.
+ * Runs the comparisons with other stores, and saves their results as one run.
  *
  *   npm run bench -- publish [--resume] [--attempts 3] [--directory DIR [--quick]]
  *
- * It runs ycsb, everyday, fleet, cold, client, distance, neighbours, release and interfaces with their default methods,
- * each in a process of its own. That needs etcd, etcdctl, Valkey or Redis, a full clone, and an idle machine for about
- * an hour.
+ * It runs ycsb, everyday, fleet, cold, client, distance, neighbours and interfaces with their default methods, each in a
+ * process of its own. That needs etcd, etcdctl, Valkey or Redis, and an idle machine for one to two hours.
  *
  * A benchmark runs again, up to --attempts times in all, if it ends without results, fails its host check, or finds
  * the host changed since the first benchmark. A missed goal is published like any other figure. The attempts are kept

@@ -11,7 +11,7 @@ export function resultFile(out, host) {
   return isRefused ? `${out.replace(/\.json$/, '')}.bad-host.json` : out;
 }
 
-/** The benchmarks on which the README draws, in the order of a run, each with its flags for `publish --quick`. */
+/** The comparisons with etcd that must come from one run, in its order, each with its flags for `publish --quick`. */
 export const publishedTogether = {
   ycsb: '--keys 1000 --turns 1 --seconds 0.2 --seconds-large 0.2 --warm-up 0.2',
   everyday: '--rows get,set,mirror --keys 1000 --turns 1 --seconds 0.2 --warm-up 0.2',
@@ -20,7 +20,6 @@ export const publishedTogether = {
   client: '--keys 1000 --turns 1 --seconds 0.2 --warm-up 0.2',
   distance: '--rows get --samples 1 --seconds 1 --warm-up 0.2',
   neighbours: '--loads count --keys 10000 --seconds 1',
-  release: '--loads sets --keys 1000 --turns 1 --seconds 0.2 --warm-up 0.2',
 };
 
 /**

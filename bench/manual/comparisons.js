@@ -58,18 +58,6 @@ export function manyCallers({ medians }) {
   );
 }
 
-export function plainHttp({ ratios }) {
-  const fields = ['perSecond', 'p50Ms', 'p99Ms', 'cpuMicrosPerOperation', 'peakMemoryMiB'];
-  const rows = ratios.flatMap(({ operation, ours, etcd }) =>
-    Object.entries({ Flotilla: ours, etcd }).map(([store, own]) => [
-      capitalized(operation),
-      store,
-      ...fields.map((name) => own[name]),
-    ]),
-  );
-  return table(['Request', 'Store', 'Requests/s', 'p50 ms', 'p99 ms', 'CPU µs', 'Peak MiB'], rows, 2);
-}
-
 function rateAndRatio(own) {
   return own.ratio === undefined ? figure(own.perSecond) : `${figure(own.perSecond)} (${ratio(own.ratio)})`;
 }

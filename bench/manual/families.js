@@ -1,15 +1,15 @@
-/** The README's table: each family of benchmarks with its mean and its worst row. */
+/** The README's table: for each layout, the mean of each family of benchmarks, and the worst row of all. */
 import { publishedTogether } from '../lib/published.js';
-import { isCount, layouts } from './comparisons.js';
-import { capitalized, figure, geometricMean, hardware, ratio, software, table } from './format.js';
+import { isCount } from './comparisons.js';
+import { capitalized, geometricMean, hardware, ratio, software, table } from './format.js';
 
-const shownLayouts = ['auto', 'spread'];
+const shownLayouts = { auto: 'Default: one partition', spread: '`npm start`: twelve' };
 
 /** `rowsOf(result, layout)` returns `{ title, ratio }` for each row, with `isOmitted` if the mean omits it. */
 const families = {
-  ycsb: { title: 'YCSB A to F', anchor: 'ycsb', rowsOf: rates },
+  ycsb: { title: 'YCSB', anchor: 'ycsb', rowsOf: rates },
   everyday: { title: 'Everyday calls', anchor: 'everyday-calls', rowsOf: rates },
-  fleet: { title: 'A fleet of services', anchor: 'a-fleet-of-services', rowsOf: rates },
+  fleet: { title: 'Fleet', anchor: 'a-fleet-of-services', rowsOf: rates },
   cold: {
     title: 'Cold data',
     anchor: 'cold-data',
@@ -21,21 +21,17 @@ const families = {
 
 export function headline(results) {
   checkOneRun(results);
-  const rows = Object.entries(families).flatMap(([name, { title, anchor, rowsOf }]) =>
-    shownLayouts.map((layout, at) => [
-      at === 0 ? `[${title}](docs/reference/benchmarks.md#${anchor})` : '',
-      layouts[layout],
-      ...summaryOf(rowsOf(results[name], layout)),
-    ]),
+  const titles = Object.values(families).map(
+    ({ title, anchor }) => `[${title}](docs/reference/benchmarks.md#${anchor})`,
   );
-  const { ycsb, distance } = results;
+  const rows = Object.entries(shownLayouts).map(([layout, title]) => {
+    const byFamily = Object.entries(families).map(([name, { rowsOf }]) => rowsOf(results[name], layout));
+    return [title, ...byFamily.map(meanOf), worstOf(byFamily.flat())];
+  });
+  const { ycsb } = results;
   return [
-    table(["Times `etcd3`'s speed", 'Layout', 'Worst row', 'Worst', 'Mean', 'Rows below 1'], rows, 3),
-    'A mean is geometric, weighs all rows alike, and says nothing about tail latency or memory. ' +
-      "The fleet's mean omits its two counts,\nwhich the other columns include. " +
-      `The distance is a round trip of ${distance.flags['round-trip']} ms between all processes.\n` +
-      `All figures come from one run on ${hardware(ycsb.machine)} with ` +
-      `${figure(Math.round(ycsb.machine.memoryGiB))} GiB of memory, with ${software(ycsb)}.`,
+    table(["Times `etcd3`'s speed", ...titles, 'Worst row'], rows),
+    `All figures come from one run on ${hardware(ycsb.machine)}, with ${software(ycsb)}.`,
   ].join('\n\n');
 }
 
@@ -51,11 +47,13 @@ function checkOneRun(results) {
   );
 }
 
-function summaryOf(rows) {
+function meanOf(rows) {
+  return ratio(geometricMean(rows.filter(({ isOmitted }) => !isOmitted).map((row) => row.ratio)));
+}
+
+function worstOf(rows) {
   const worst = rows.reduce((lowest, row) => (row.ratio < lowest.ratio ? row : lowest));
-  const mean = geometricMean(rows.filter(({ isOmitted }) => !isOmitted).map((row) => row.ratio));
-  const slower = rows.filter((row) => row.ratio < 1).length;
-  return [capitalized(worst.title), ratio(worst.ratio), `**${ratio(mean)}**`, `${slower} of ${rows.length}`];
+  return `${capitalized(worst.title)}: ${ratio(worst.ratio)}`;
 }
 
 function rates({ medians }, target) {

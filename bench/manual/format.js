@@ -10,10 +10,6 @@ export function ratio(value) {
   return value.toFixed(value >= 9.995 ? 1 : 2);
 }
 
-export function percent(share) {
-  return `${Math.round(100 * share)}%`;
-}
-
 /** Numbers are formatted with `figure`. The first `textColumns` are aligned left, and the others right. */
 export function table(titles, rows, textColumns = 1) {
   const line = (cells) => `| ${cells.map((cell) => (typeof cell === 'number' ? figure(cell) : cell)).join(' | ')} |`;
@@ -38,22 +34,20 @@ export function software({ version, machine, etcd, redis }) {
 }
 
 export function hardware({ cores, model }) {
-  return `${cores} cores of an ${model.trim()}`;
+  return `${cores} cores of an ${model.replaceAll(/\((R|TM)\)/g, '').trim()}`;
 }
 
 function warmUpSentences(name, { flags, warmUps }) {
   if (warmUps === undefined) {
-    // In these, the flag applies only to a part, or is only a limit.
-    const isFixed = flags['warm-up'] !== undefined && !['archive', 'cold', 'release'].includes(name);
+    // In `cold`, the flag is only a limit.
+    const isFixed = flags['warm-up'] !== undefined && name !== 'cold';
     return isFixed ? [`Each row warms up for ${flags['warm-up']} s.`] : [];
   }
   const calls = warmUps.map((one) => one.calls);
-  const unsteady = warmUps.filter(({ isSteady }) => !isSteady).map(({ row, target }) => `\`${row}\` on \`${target}\``);
+  const unsteady = warmUps.filter(({ isSteady }) => !isSteady).length;
   return [
     `The warm-ups took ${figure(Math.min(...calls))} to ${figure(Math.max(...calls))} calls.`,
-    ...(unsteady.length === 0
-      ? []
-      : [`These reached their time limit before they were steady: ${unsteady.join(', ')}.`]),
+    ...(unsteady === 0 ? [] : [`${unsteady} of the ${warmUps.length} ended at their time limit.`]),
   ];
 }
 

@@ -1,4 +1,4 @@
-/** The figures of `neighbours`. Each function takes saved results and returns Markdown. */
+/** The figures of `neighbours`. The function takes saved results and returns Markdown. */
 import { electionsOf, p99Ratio, shareOfAlone } from '../lib/neighbour-figures.js';
 import { capitalized, figure, ratio, table } from './format.js';
 
@@ -27,17 +27,6 @@ export function neighbours({ runs }) {
       'Times its rate alone',
     ],
     [...rows, ['Geometric mean of the ratios', `**${ratio(p99Ratio(runs))}**`, '', '', '', '', '']],
-  );
-}
-
-/** The README's sentence. */
-export function neighboursHeadline({ neighbours: { runs } }) {
-  const pairs = pairsOf(runs).filter(({ own }) => own.load !== 'quiet');
-  const etcdWins = pairs.filter(({ own, etcd }) => etcd.neighbour.p99Ms < own.neighbour.p99Ms).length;
-  return (
-    `Beside ${pairs.length} [heavy loads](docs/reference/benchmarks.md#beside-a-heavy-client), a light client's p99 averages ` +
-    `${ratio(p99Ratio(runs))} times its p99 on etcd under the same load (geometric mean; lower is better). ` +
-    `etcd has the lower p99 beside ${etcdWins} of the ${pairs.length}.`
   );
 }
 

@@ -5,18 +5,13 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { faultsOf } from '../lib/host-faults.js';
-import { byLayout, cold, manyCallers, plainHttp } from './comparisons.js';
+import { byLayout, cold, manyCallers } from './comparisons.js';
 import { distance } from './distance.js';
 import { headline } from './families.js';
 import { source } from './format.js';
 import { interfaces } from './interfaces.js';
-import { mirrors } from './mirrors.js';
-import { neighbours, neighboursHeadline } from './neighbours.js';
-import { archive, capacity, cliffs, failover, split } from './operations.js';
-import { release } from './release.js';
+import { neighbours } from './neighbours.js';
 import { routing } from './routing.js';
-import { zones } from './zones.js';
-import { scale, traffic } from './scaling.js';
 
 export const pageFiles = ['README.md', 'docs/reference/benchmarks.md'].map(
   (path) => new URL(`../../${path}`, import.meta.url),
@@ -24,21 +19,16 @@ export const pageFiles = ['README.md', 'docs/reference/benchmarks.md'].map(
 
 /** By the name of the benchmark. */
 const sections = {
-  ...{ ycsb: byLayout, everyday: byLayout, fleet: byLayout, client: manyCallers, compare: plainHttp },
-  ...{ split, capacity, cliffs, failover, archive, zones },
+  ycsb: byLayout,
+  everyday: byLayout,
+  fleet: byLayout,
+  client: manyCallers,
   cold,
   distance,
   interfaces,
-  mirrors,
   neighbours,
-  release,
   routing,
-  scale,
-  traffic,
 };
-
-/** The parts of the README, which draw on all results. */
-const headlines = { headline, neighboursHeadline };
 
 export const generatedPart = /<!-- bench (\w+) -->\n[^]*?<!-- end -->/g;
 
@@ -64,8 +54,9 @@ function checkHosts(results) {
 export function withFigures(page, results) {
   checkHosts(results);
   return page.replaceAll(generatedPart, (_, name) => {
+    // The README's headline draws on all results.
     const parts =
-      name in headlines ? [headlines[name](results)] : [sections[name](results[name]), source(name, results[name])];
+      name === 'headline' ? [headline(results)] : [sections[name](results[name]), source(name, results[name])];
     return [`<!-- bench ${name} -->`, ...parts, '<!-- end -->'].join('\n\n');
   });
 }

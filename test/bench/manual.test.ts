@@ -24,7 +24,7 @@ test('no figure or version is missing', () => {
 
 test('every saved result is shown, and no table of figures is written by hand', () => {
   const shown = pages.flatMap((page) => [...page.matchAll(generatedPart)].map(([, name]) => name));
-  expect(shown.toSorted()).toEqual(['headline', 'neighboursHeadline', ...Object.keys(results)].toSorted());
+  expect(shown.toSorted()).toEqual(['headline', ...Object.keys(results)].toSorted());
   const tracked = readFileSync(new URL('../../bench/results/.gitignore', import.meta.url), 'utf8');
   const saved = readdirSync(new URL('../../bench/results', import.meta.url)).filter(
     (file) => file.endsWith('.json') && tracked.includes(`!${file}`),
@@ -69,11 +69,11 @@ describe('a comparison', () => {
   });
 
   test('in the README has its mean beside its worst row, also if the mean omits that', () => {
-    const medians = [row('uncounted', 20, 2000), row('near', 4000, 900), row('far', 1000, 100)];
+    const medians = [row('uncounted', 20, 2000), row('near', 4000, 9000), row('far', 1000, 10)];
     const lines = headline({ ...results, fleet: { ...results.fleet, medians } }).split('\n');
-    const at = lines.findIndex((line) => line.includes('A fleet of services'));
-    expect(lines[at]).toContain('| One partition | Uncounted | 0.02 | **2.00** | 1 of 3 |');
-    expect(lines[at + 1]).toBe('|  | 12, leaders spread | Far | 0.10 | **0.30** | 2 of 3 |');
+    const [one, twelve] = lines.slice(2).map((line) => line.split(' | '));
+    expect([one[3], one.at(-1)]).toEqual(['2.00', 'Uncounted: 0.02 |']);
+    expect([twelve[3], twelve.at(-1)]).toEqual(['0.30', 'Far: 0.01 |']);
   });
 });
 

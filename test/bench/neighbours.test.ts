@@ -1,7 +1,7 @@
 /** The figures that `npm run bench -- neighbours` derives from its measurements. */
 import { describe, expect, test } from 'vitest';
 import { latenciesOf, p99Ratio, recoveryMs } from '../../bench/lib/neighbour-figures.js';
-import { neighbours, neighboursHeadline } from '../../bench/manual/neighbours.js';
+import { neighbours } from '../../bench/manual/neighbours.js';
 
 interface Call {
   dueAt: number;
@@ -64,12 +64,5 @@ describe('a comparison with etcd', () => {
       '| Scan | 40 / 40 | 5 | 0 / 0 | 1 / 0 | 4.50 per s / 20 per s | 0.75 / 1.00 |',
       '| Geometric mean of the ratios | **0.25** |  |  |  |  |  |',
     ]);
-  });
-
-  test('in the README compares the stores load by load', () => {
-    const more = [run('hot', 'flotilla', 80, {}), run('hot', 'etcd3', 40, {})];
-    expect(neighboursHeadline({ neighbours: { runs: [...runs, ...more] } })).toMatch(
-      /^Beside 3 .* averages 0\.50 times .* etcd has the lower p99 beside 1 of the 3\.$/,
-    );
   });
 });
