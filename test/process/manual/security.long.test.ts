@@ -314,7 +314,7 @@ test.runIf(hasOpenssl)('certificates from OpenSSL work, and their CA can be rota
 
   // Only the tokens and the rest of the configuration come from init.
   await shell.run(`${initCommand}rm cluster/n?/*.pem\n${copyCommand}`);
-  for (const ca of ['old', 'new']) await shell.run(`mkdir ${ca}; cd ${ca}; ${opensslCa}`);
+  for (const ca of ['old', 'new']) await shell.run(`mkdir ${ca}; (cd ${ca}; ${opensslCa})`);
   await trust('old/ca.pem');
   for (const n of [1, 2, 3]) {
     await issue('old', n);
