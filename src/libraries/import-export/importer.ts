@@ -125,6 +125,12 @@ async function pruneExpired(
   // A prune spares leased keys, and only a listing shows a key's lease.
   const [live] = (await store.page({ prefix: key, limit: 1, keysOnly: true, metadata: true })).entries;
   if (live === undefined || !key.equals(Buffer.from(live.key)) || live.metadata?.leased === true) return 'expired';
-  const isDeleted = dryRun === true || (await store.delete(key)).deleted;
-  return isDeleted ? 'pruned' : 'expired';
+  if (dryRun === true) return 'pruned';
+  try {
+    // Safety: the key may get a lease after the listing, which changes its ETag.
+    return (await store.delete(key, { ifMatch: live.etag })).deleted ? 'pruned' : 'expired';
+  } catch (error) {
+    if (error instanceof FlotillaError && error.code === 'precondition_failed') return 'expired';
+    throw error;
+  }
 }

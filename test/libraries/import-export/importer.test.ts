@@ -79,3 +79,25 @@ it.each([false, true])(
     expect(left).toEqual(['absent/child', 'leased', ...(dryRun ? ['plain'] : [])]);
   },
 );
+
+it('does not prune a key that gets a lease after its listing', async () => {
+  const store = await open(undefined, { temporary: true });
+  onTestFinished(() => store.close());
+  await store.set('key', 'plain');
+  const page = async (options: object) => {
+    const listed = await store.page(options);
+    await store.set('key', 'leased', { lease: await store.lease({ ttl: '1m' }) });
+    return listed;
+  };
+  const racing = { page, delete: store.delete.bind(store) } as unknown as Store;
+  const spared = new KeySet();
+  spared.add(Buffer.from('key'));
+  const input = Buffer.from('{"key":"key","value":"","expiresAt":"2020-01-01T00:00:00Z"}\n');
+  await writeDump(
+    () => [input],
+    racing,
+    { prefixes: [], spared },
+    () => undefined,
+  );
+  expect((await store.get('key'))?.text()).toBe('leased');
+});
