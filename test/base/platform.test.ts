@@ -1,4 +1,4 @@
-/** The module as each system loads it. `test/process/windows/` runs the product under Wine. */
+/** The module as each system loads it. */
 import { expect, test } from 'vitest';
 import type * as Platform from '../../src/base/platform.ts';
 

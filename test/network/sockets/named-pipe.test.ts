@@ -1,7 +1,4 @@
-/**
- * The secrets that guard a named pipe. Here the name of a pipe is that of a Unix socket in the working directory.
- * `test/process/windows/` uses real pipes.
- */
+/** The secrets that guard a named pipe. Here the name of a pipe is that of a Unix socket in the working directory. */
 import { once } from 'node:events';
 import fs from 'node:fs';
 import { connect, createServer, type Socket } from 'node:net';
