@@ -1,14 +1,12 @@
 import { createCa } from '../../../src/network/pki/certificates.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import type { Transport } from '../../../src/core/ports/transport.ts';
-import { MemoryNetwork, type MemoryTransport } from './memory-transport.ts';
 import type { PeerTls } from '../../../src/network/transport/peer-tls.ts';
 import type { TcpTransport } from '../../../src/network/transport/tcp-transport.ts';
 import { issue, openCertificates, writePem } from '../sockets/pki.ts';
 import { transportContract, type ContractNetwork } from './contract.ts';
-import { addressOf, quickConfig, startNode, systemClock, type Witness } from './world.ts';
+import { addressOf, quickConfig, startNode, type Witness } from './world.ts';
 
-transportContract('memory', memoryNetwork);
 transportContract('TCP', () => tcpNetwork(() => Promise.resolve(undefined)));
 transportContract('TLS', () => tcpNetwork(requiredTls));
 
@@ -18,24 +16,6 @@ const ca = await createCa();
 
 async function requiredTls(nodeId: NodeId): Promise<PeerTls> {
   return { mode: 'required', certificates: await openCertificates(nodeId, writePem(await issue(ca, nodeId))) };
-}
-
-function memoryNetwork(): ContractNetwork {
-  const network = new MemoryNetwork(systemClock);
-  const running = new Map<NodeId, MemoryTransport>();
-  const join = (nodeId: NodeId, witness: Witness): MemoryTransport => {
-    const transport = network.join(nodeId, witness);
-    running.set(nodeId, transport);
-    return transport;
-  };
-  return {
-    start: (nodes) => Promise.resolve(new Map([...nodes].map(([nodeId, witness]) => [nodeId, join(nodeId, witness)]))),
-    kill: (nodeId) => Promise.resolve(running.get(nodeId)?.close()),
-    restart: (nodeId, witness) => Promise.resolve(join(nodeId, witness)),
-    // Longer than a busy machine takes to encode 24 MiB.
-    slowBulk: ({ from, to }) => network.setLink({ from, to }, { bulkDelayMs: 250 }),
-    stop: () => Promise.resolve(running.forEach((transport) => transport.close())),
-  };
 }
 
 function tcpNetwork(tlsOf: (nodeId: NodeId) => Promise<PeerTls | undefined>): ContractNetwork {
@@ -67,7 +47,6 @@ function tcpNetwork(tlsOf: (nodeId: NodeId) => Promise<PeerTls | undefined>): Co
       transport.setPeers(addresses());
       return transport;
     },
-    slowBulk: () => undefined,
     async stop() {
       await Promise.all([...running.values()].map((transport) => transport.close()));
     },

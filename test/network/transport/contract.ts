@@ -1,4 +1,4 @@
-/** The contract of every transport. It runs over TCP and in memory. */
+/** The contract of the transport. It runs over TCP and TLS. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import type { RequestFailure, Transport } from '../../../src/core/ports/transport.ts';
@@ -14,8 +14,6 @@ export interface ContractNetwork {
   kill(nodeId: NodeId): Promise<void>;
   /** A killed node comes back under its old address. */
   restart(nodeId: NodeId, witness: Witness): Promise<Transport>;
-  /** Slows the bulk lane in implementations where it would otherwise be instant. */
-  slowBulk(link: { readonly from: NodeId; readonly to: NodeId }): void;
   stop(): Promise<void>;
 }
 
@@ -151,7 +149,6 @@ export function transportContract(name: string, makeNetwork: () => ContractNetwo
       const mebibyte = Buffer.alloc(1 << 20, 7);
       // Compared directly, because `toEqual` takes seconds for 1 MiB.
       expect(mebibyte.equals((await a.request(nodeB, 'chunk', mebibyte, patienceMs, 'bulk')) as Uint8Array)).toBe(true);
-      network.slowBulk({ from: nodeA, to: nodeB });
       witnessB.answer = (_, payload) => Promise.resolve((payload as Uint8Array).length);
       const chunks = Array.from({ length: 24 }, () => a.request(nodeB, 'chunk', mebibyte, patienceMs, 'bulk'));
       await new Promise((resolve) => setImmediate(resolve));
