@@ -1,4 +1,4 @@
-# From the repository root: docker build -f config/deploy/Dockerfile -t flotilla:0.9.0 .
+# From the repository root: docker build -f config/deploy/Dockerfile -t flotilla:0.10.0 .
 # The image is Debian's, because LevelDB has no prebuilt binary for Alpine on ARM.
 FROM node:26-slim AS build
 WORKDIR /source

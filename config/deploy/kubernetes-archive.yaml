@@ -14,7 +14,7 @@ metadata:
     app.kubernetes.io/component: archive
     app.kubernetes.io/instance: flotilla
     app.kubernetes.io/name: flotilla-archive
-    app.kubernetes.io/version: 0.9.0
+    app.kubernetes.io/version: 0.10.0
 spec:
   # A second pod during an update does no harm.
   replicas: 1
@@ -26,7 +26,7 @@ spec:
         app.kubernetes.io/component: archive
         app.kubernetes.io/instance: flotilla
         app.kubernetes.io/name: flotilla-archive
-        app.kubernetes.io/version: 0.9.0
+        app.kubernetes.io/version: 0.10.0
       annotations:
         cluster-autoscaler.kubernetes.io/safe-to-evict: "true"
     spec:
@@ -40,7 +40,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: archive
-          image: flotilla:0.9.0
+          image: flotilla:0.10.0
           resources:
             limits:
               memory: 1Gi

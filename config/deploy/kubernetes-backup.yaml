@@ -12,7 +12,7 @@ metadata:
     app.kubernetes.io/component: backup
     app.kubernetes.io/instance: flotilla
     app.kubernetes.io/name: flotilla-backup
-    app.kubernetes.io/version: 0.9.0
+    app.kubernetes.io/version: 0.10.0
   annotations:
     helm.sh/resource-policy: keep
 spec:
@@ -28,7 +28,7 @@ metadata:
     app.kubernetes.io/component: backup
     app.kubernetes.io/instance: flotilla
     app.kubernetes.io/name: flotilla-backup
-    app.kubernetes.io/version: 0.9.0
+    app.kubernetes.io/version: 0.10.0
 spec:
   schedule: "0 2 * * *"
   timeZone: Etc/UTC
@@ -39,7 +39,7 @@ spec:
         app.kubernetes.io/component: backup
         app.kubernetes.io/instance: flotilla
         app.kubernetes.io/name: flotilla-backup
-        app.kubernetes.io/version: 0.9.0
+        app.kubernetes.io/version: 0.10.0
     spec:
       backoffLimit: 3
       template:
@@ -48,7 +48,7 @@ spec:
             app.kubernetes.io/component: backup
             app.kubernetes.io/instance: flotilla
             app.kubernetes.io/name: flotilla-backup
-            app.kubernetes.io/version: 0.9.0
+            app.kubernetes.io/version: 0.10.0
         spec:
           restartPolicy: Never
           automountServiceAccountToken: false
@@ -61,7 +61,7 @@ spec:
               type: RuntimeDefault
           containers:
             - name: backup
-              image: flotilla:0.9.0
+              image: flotilla:0.10.0
               resources:
                 limits:
                   memory: 1Gi

@@ -15,7 +15,7 @@ metadata:
     app.kubernetes.io/component: node
     app.kubernetes.io/instance: flotilla
     app.kubernetes.io/name: flotilla
-    app.kubernetes.io/version: 0.9.0
+    app.kubernetes.io/version: 0.10.0
 spec:
   podSelector:
     matchLabels: { app.kubernetes.io/name: flotilla }
@@ -34,7 +34,7 @@ metadata:
     app.kubernetes.io/component: node
     app.kubernetes.io/instance: flotilla
     app.kubernetes.io/name: flotilla
-    app.kubernetes.io/version: 0.9.0
+    app.kubernetes.io/version: 0.10.0
 spec:
   selector: { app.kubernetes.io/name: flotilla }
   ports:
@@ -49,7 +49,7 @@ metadata:
     app.kubernetes.io/component: node
     app.kubernetes.io/instance: flotilla
     app.kubernetes.io/name: flotilla
-    app.kubernetes.io/version: 0.9.0
+    app.kubernetes.io/version: 0.10.0
 spec:
   clusterIP: None
   # Nodes must find each other before any of them can become ready.
@@ -67,7 +67,7 @@ metadata:
     app.kubernetes.io/component: node
     app.kubernetes.io/instance: flotilla
     app.kubernetes.io/name: flotilla
-    app.kubernetes.io/version: 0.9.0
+    app.kubernetes.io/version: 0.10.0
 spec:
   maxUnavailable: 1
   selector:
@@ -81,7 +81,7 @@ metadata:
     app.kubernetes.io/component: node
     app.kubernetes.io/instance: flotilla
     app.kubernetes.io/name: flotilla
-    app.kubernetes.io/version: 0.9.0
+    app.kubernetes.io/version: 0.10.0
 spec:
   serviceName: flotilla-peer
   # To change this, see docs/operations/kubernetes.md#grow.
@@ -97,7 +97,7 @@ spec:
         app.kubernetes.io/component: node
         app.kubernetes.io/instance: flotilla
         app.kubernetes.io/name: flotilla
-        app.kubernetes.io/version: 0.9.0
+        app.kubernetes.io/version: 0.10.0
     spec:
       # The limit for the preStop hook. A node that may stop takes seconds.
       terminationGracePeriodSeconds: 604800
@@ -130,7 +130,7 @@ spec:
       containers:
         - name: flotilla
           # The default resources have no CPU limit, which would delay heartbeats and cause elections.
-          image: flotilla:0.9.0
+          image: flotilla:0.10.0
           resources:
             limits:
               memory: 2Gi
