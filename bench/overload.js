@@ -10,7 +10,7 @@
  * send time.
  */
 import { build } from 'hdr-histogram-js';
-import { FaultyDisks } from '../dist/chaos/disk.js';
+import { FaultyDisks } from '../test/tools/chaos/disk.ts';
 import { Flood, percentileMs } from './lib/flood.js';
 import { keysIn, partitionsWithLeaders, sumOfTerms } from './lib/partitions.js';
 import { makeDirectory, MemoryWatch, removeDirectory, stolenSeconds } from './lib/processes.js';

@@ -20,9 +20,9 @@
  */
 import { defaults } from '../dist/config/config.js';
 import { frameOverheadBytes } from '../dist/network/transport/wire.js';
-import { activities } from '../dist/simulator/traffic/activities.js';
-import { totalOf } from '../dist/simulator/traffic/meter.js';
-import { TrafficWorld } from '../dist/simulator/traffic/world.js';
+import { activities } from '../test/tools/simulator/traffic/activities.ts';
+import { totalOf } from '../test/tools/simulator/traffic/meter.ts';
+import { TrafficWorld } from '../test/tools/simulator/traffic/world.ts';
 import { parseFlags, Table, writeReport } from './lib/report.js';
 
 const partitionsPerNode = 4;

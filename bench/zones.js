@@ -20,7 +20,7 @@
  */
 import { connect } from '../dist/client/connect.js';
 import { defaults as settings } from '../dist/config/config.js';
-import { Zones } from '../dist/chaos/zones.js';
+import { Zones } from '../test/tools/chaos/zones.ts';
 import { moveReplica } from './lib/distant-move.js';
 import { Bars, median, namesIn, parseFlags, sleep, Table, writeReport } from './lib/report.js';
 import { preload, rows } from './lib/zone-calls.js';

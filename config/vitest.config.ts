@@ -56,11 +56,13 @@ function needsOwnProcess(file: string): boolean {
 }
 
 /**
- * The shared workers of the long suite let Node.js load the sources. They then run a fifth
+ * The shared workers of the long suite let Node.js load the sources and the tools. They then run a fifth
  * faster than in Vitest's form, in which every use of an import calls a getter.
  */
-const sources = join(root, 'src/').replaceAll(sep, '/').replaceAll(/\W/g, '\\$&');
-const nativeSources = { server: { deps: { external: [new RegExp(`${sources}(?!console/).*\\.ts$`)] } } };
+const rootPattern = root.replaceAll(sep, '/').replaceAll(/\W/g, '\\$&');
+const nativeSources = {
+  server: { deps: { external: [new RegExp(`${rootPattern}(src/(?!console/)|test/tools/).*\\.ts$`)] } },
+};
 
 /** Short files seldom run the same code for long, so V8 spends more time on inlining than it saves. */
 const short = { execArgv: ['--no-turbo-inlining'] };

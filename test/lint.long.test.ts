@@ -79,9 +79,9 @@ describe('imports', () => {
     ['main.ts', './storage/database.ts'],
     ['attic/old.ts', '../base/assert.ts'],
     ['core/raft/quorum.ts', '../../../test/core/raft/cluster.ts'],
-    ['core/raft/leader.ts', '../../simulator/mutants/load.ts'],
-    ['storage/commit-queue.ts', '../simulator/mutants/load.ts'],
-    ['server/node/node.ts', '../../simulator/mutants/load.ts'],
+    ['core/raft/leader.ts', '../../../test/tools/simulator/mutants/load.ts'],
+    ['storage/commit-queue.ts', '../../test/tools/simulator/mutants/load.ts'],
+    ['server/node/node.ts', '../../../test/tools/simulator/mutants/load.ts'],
     ['core/raft/quorum.ts', 'prom-client'],
     ['storage/commit-queue.ts', 'prom-client'],
     ['server/http/server/server.ts', 'prom-client'],
@@ -144,7 +144,6 @@ describe('imports', () => {
     ['client/calls/caller.ts', '../http/exchange.ts'],
     ['client/options.ts', './options/security.ts'],
     ['main.ts', './server/node/node.ts'],
-    ['cli/testing/sim.ts', '../../simulator/mutants/load.ts'],
     ['server/metrics/metrics.ts', 'prom-client'],
     ['main.ts', './server/metrics/metrics.ts'],
   ] as const) {
@@ -168,7 +167,7 @@ describe('import cycles', () => {
   }
   check('are refused for types too', path, usesType('./machine.ts'), ['import(no-cycle)'], others);
   const inlineType = "import { type Thing } from './machine.ts';\nexport type Same = Thing;\n";
-  check('cannot hide in an inline type import', 'src/simulator/a.ts', inlineType, [
+  check('cannot hide in an inline type import', 'test/tools/simulator/a.ts', inlineType, [
     'typescript(no-import-type-side-effects)',
   ]);
 });

@@ -1,5 +1,5 @@
 /** The seed of every random test. It is fixed, so that a change is refused only for a bug that it made. */
-import { Random } from '../src/simulator/random.ts';
+import { Random } from './tools/simulator/random.ts';
 
 const defaultSeed = 1;
 

@@ -1,6 +1,6 @@
 /** `flotilla/testing` for this project's tests, with timeouts that allow for a busy machine. */
 import { onTestFinished } from 'vitest';
-import { Zones, type ZonesOptions } from '../src/chaos/zones.ts';
+import { Zones, type ZonesOptions } from './tools/chaos/zones.ts';
 import * as testing from '../src/testing/cluster.ts';
 import { measureDistances } from './steady-distances.ts';
 

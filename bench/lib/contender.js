@@ -1,5 +1,5 @@
 /** One side of a comparison of client libraries. */
-import { importBuilt, importEntry } from './checkout.js';
+import { importEntry } from './checkout.js';
 import { Helper } from './helper.js';
 import { cpuSeconds } from './processes.js';
 import { startEtcd } from './targets.js';
@@ -113,8 +113,7 @@ export class Contender {
       timeoutMs: 60_000,
     };
     const { startCluster } = await importEntry('./testing', this.#checkout);
-    const network =
-      this.#roundTripMs === undefined ? undefined : await equidistant(layout, this.#roundTripMs, this.#checkout);
+    const network = this.#roundTripMs === undefined ? undefined : await equidistant(layout, this.#roundTripMs);
     const cluster = await (isEtcd ? startEtcd(network) : (network?.startCluster() ?? startCluster(layout)));
     const pids = isEtcd ? cluster.pids() : cluster.nodes.map(({ pid }) => pid);
     this.#running = { cluster, network, pids, partitions, helper: new Helper(this.#program), setups: new Set() };
@@ -129,7 +128,7 @@ export class Contender {
 }
 
 /** The relay takes etcd's members for clients when they dial, which gives the same distance. */
-async function equidistant(layout, roundTripMs, checkout) {
-  const { Zones } = await importBuilt('chaos/zones.js', checkout);
+async function equidistant(layout, roundTripMs) {
+  const { Zones } = await import('../../test/tools/chaos/zones.ts');
   return new Zones({ ...layout, zones: ['a', 'b', 'c'], clientZone: 'client', roundTripMs });
 }

@@ -1,6 +1,6 @@
 /** Records writes and reads, to check afterwards that none was lost and that the history is linearizable. */
-import { checkHistory } from '../../dist/history/check.js';
-import { describeViolation } from '../../dist/history/describe.js';
+import { checkHistory } from '../../test/tools/history/check.ts';
+import { describeViolation } from '../../test/tools/history/describe.ts';
 import { partitionOf } from './partitions.js';
 import { randomText } from './report.js';
 import { inParallel } from './requests.js';

@@ -23,7 +23,7 @@ const externalPackages = ['classic-level', '@node-rs/crc32', 'pino'];
 const certificatePackages = ['@peculiar/x509', 'reflect-metadata'];
 /** An optional peer, which is loaded only for an archive in S3. */
 const awsSdk = '@aws-sdk/client-s3';
-const externalCommands = /[/\\]cli[/\\](?:dev[/\\]dev|testing[/\\](?:sim|check))\.js$/;
+const externalCommands = /[/\\]cli[/\\]dev[/\\]dev\.js$/;
 /** Node defines these globals as getters, which cost 20 ns per use. Imports cost nothing. */
 const imported = {
   Buffer: ['node:buffer', 'Buffer'],

@@ -13,9 +13,7 @@ const layers = [
   ['storage', 'network', 'console', 'archive'],
   ['cluster'],
   ['server'],
-  ['history'],
-  ['testing', 'simulator', 'embedded'],
-  ['chaos'],
+  ['testing', 'embedded'],
   ['cli'],
   ['main', 'flotilla'],
   ['command'],
@@ -293,31 +291,7 @@ const modules = {
     packages: ['node:', 'prom-client'],
   },
 
-  testing: { values: ['client', 'api', 'history', 'network/pki', ...shared], packages: ['node:'] },
-  history: { values: shared },
-  simulator: {
-    values: [
-      'api/tokens',
-      'api/watch-cursor',
-      'api/backup/position',
-      'api/limits',
-      'api/session-keys',
-      'server/node',
-      'history',
-      'simulator/coverage',
-      ...nodeParts,
-      ...consensus,
-    ],
-    types: ['api/backup/format', 'api/backup/reader'],
-    packages: ['node:'],
-  },
-  /** Runs only in a checkout, so it may parse the sources with a development dependency. */
-  'simulator/coverage': { values: ['simulator'], packages: ['node:', 'typescript'] },
-  /** Uses the simulator's random numbers, and reads the peer handshake to identify the dialing node. */
-  chaos: {
-    values: ['testing', 'history', 'simulator/random', 'network/transport', ...shared],
-    packages: ['node:'],
-  },
+  testing: { values: ['client', 'api', 'network/pki', ...shared], packages: ['node:'] },
 
   cli: {
     values: [
@@ -331,8 +305,7 @@ const modules = {
       'cluster/map/partition-map',
       // `doctor` estimates the size of a copy as the controller does.
       'cluster/snapshot/copy-size',
-      ...['embedded/tool', 'server/recovery', 'testing', 'history', 'simulator', 'chaos', ...shared],
-      'simulator/coverage',
+      ...['embedded/tool', 'server/recovery', 'testing', ...shared],
     ],
     packages: ['node:', 'commander', 'filesize', 'get-east-asian-width', 'jsonc-parser', 'yaml'],
   },

@@ -25,7 +25,7 @@ const impureGlobals = [
 ];
 
 /** `network/sockets/` itself, and code that does not run in a node. `cli/cluster/join.ts` does run in one. */
-const mayOpenSockets = /^(network\/sockets\/|client\/|libraries\/|console\/|testing\/|chaos\/|cli\/(?!cluster\/join$))/;
+const mayOpenSockets = /^(network\/sockets\/|client\/|libraries\/|console\/|testing\/|cli\/(?!cluster\/join$))/;
 const opensSockets = /^node:(net|tls|https?|http2|dgram)$|\/client\/connect\.ts$/;
 const harmlessImports = ['STATUS_CODES', 'isIP'];
 

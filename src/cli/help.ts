@@ -151,12 +151,6 @@ export const helpGroups: Readonly<Record<string, Examples>> = {
     unquarantine: ['flotilla unquarantine --data data/n1 --dry-run'],
     recover: ['flotilla recover --data data/n1 --lost n2,n3'],
   },
-  'Test Flotilla': {
-    sim: ['flotilla sim --seeds 50', 'flotilla sim --seed 7 --trace'],
-    mutants: ['flotilla mutants --workers 2'],
-    chaos: ['flotilla chaos --minutes 1'],
-    check: ['flotilla check history.jsonl'],
-  },
   'Get help': {
     completion: [
       'eval "$(flotilla completion bash)"',

@@ -1,6 +1,4 @@
 /** How this copy of Flotilla is installed, for commands that the user is invited to run next. */
-import { spawnSync } from 'node:child_process';
-import { existsSync } from 'node:fs';
 import { basename, delimiter, dirname, join, sep } from 'node:path';
 import { shellQuote } from '../base/platform.ts';
 import { packageRoot } from '../base/version.ts';
@@ -14,12 +12,4 @@ export function commandName(): string {
   // npm puts node_modules/.bin on the path only while it runs a command.
   const isOnPath = basename(directory) !== '.bin' && (process.env['PATH'] ?? '').split(delimiter).includes(directory);
   return isOnPath ? basename(script) : `node ${shellQuote(script)}`;
-}
-
-/** Undefined for an installed package, where git would report the commit of the surrounding project. */
-export function checkoutCommit(): string | undefined {
-  const cwd = packageRoot();
-  if (!existsSync(join(cwd, '.git'))) return undefined;
-  const { stdout, status } = spawnSync('git', ['rev-parse', 'HEAD'], { cwd, encoding: 'utf8' });
-  return status === 0 ? stdout.trim() : undefined;
 }

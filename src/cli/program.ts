@@ -8,7 +8,6 @@ import { partitionsOrAuto } from './cluster/partition-count.ts';
 import { addClientCommands, commandFirst } from './keys/commands.ts';
 import { addClusterCommands } from './cluster/commands.ts';
 import { addDiagnosisCommands } from './diagnosis/commands.ts';
-import { durationIn } from './duration-flags.ts';
 import { addEmbeddedCommands } from './embedded/commands.ts';
 import { addEnvCommand } from './env/commands.ts';
 import { addHelp } from './help.ts';
@@ -24,7 +23,7 @@ import { oneWord } from './terminal/table.ts';
 import { exitForWriteFailure, isWriteFailure } from './terminal/write-failure.ts';
 import { addToolCommands } from './tool-commands.ts';
 import { addImportExportCommands } from './import-export/commands.ts';
-import { refuseDoubtfulInput, refuseUnused } from './unused-options.ts';
+import { refuseDoubtfulInput } from './unused-options.ts';
 import { version } from '../base/version.ts';
 
 export interface NodeStart {
@@ -91,9 +90,6 @@ function addOtherCommands(program: Command, runNode: (start: NodeStart) => Promi
   addDiagnosisCommands(program);
   addAuthCommands(program);
   addBackupCommand(program);
-  addCheck(program);
-  addSim(program);
-  addChaos(program);
   addRecover(program);
   addToolCommands(program);
 }
@@ -175,143 +171,6 @@ function addDev(program: Command): void {
     });
 }
 
-function addSim(program: Command): void {
-  program
-    .command('sim')
-    .description('simulate clusters under injected faults and check their invariants')
-    .option('--seed <number>', 'run one seed; the result is the same on every machine', seedNumber)
-    .option('--seeds <count>', 'number of seeds to run (default: 200, or 20 with --neighbours)', countNumber)
-    .option('--from <number>', 'first seed (default: derived from the Flotilla commit or version)', seedNumber)
-    .option(
-      '--minutes <minutes>',
-      'keep running seeds for this long, such as 30 or 2h',
-      durationIn('minutes', countNumber),
-    )
-    .option('--trace', 'print every event (with --seed)')
-    .option('--minimize', 'search for a shorter run with the same failure (with --seed)')
-    .option('--coverage', 'list the code that the runs never executed (in a git checkout, without --bug)')
-    .option('--bug <name>', 'inject a known bug that the simulator should detect (see flotilla mutants)')
-    .option(
-      '--seconds <seconds>',
-      'simulated seconds of fault injection per run (default: 5 to 60, chosen by the seed)',
-      durationIn('seconds', countNumber),
-    )
-    .option('--clients <count>', 'number of clients (default: 10)', countNumber)
-    .option(
-      '--nodes <count>',
-      'number of nodes, with 3 replicas per partition, or 1 below three nodes (default: chosen by the seed)',
-      countNumber,
-    )
-    .option('--partitions <count>', 'number of partitions (default: chosen by the seed)', countNumber)
-    .option('--faults <kinds>', 'comma-separated kinds of fault to inject')
-    .option('--transactions', 'run transactions across partitions in every seed (default: in a third of them)')
-    .option('--increments', 'check increments against full backups in every seed (default: in a quarter of them)')
-    .option('--cold-reads', 'make prefetches late or fail in every seed (default: in a quarter of them)')
-    .option('--zoned', 'put nodes in distant zones, and lose zones, in every seed (default: in a quarter of them)')
-    .option('--splits', 'split partitions in every seed (default: in a quarter of them)')
-    .option('--no-splits', 'split no partition')
-    .option('--liveness [fault]', 'in every seed, require progress while one fault stays and the clients keep writing')
-    .option(
-      '--neighbours [load]',
-      'in every seed, give work a cost, and require that a heavy load does not hurt a light client',
-    )
-    .option('--workers <count>', 'worker threads (default: one per core, or 1 with --neighbours)', countNumber)
-    .action(async (options: SimOptions, command: Command) => {
-      if (options.seed === undefined) refuseUnused(command, ['--trace', '--minimize'], 'without --seed');
-      else refuseUnused(command, ['--seeds', '--from', '--minutes'], 'with --seed');
-      const { runSim, parseSimFlags } = await import('./testing/sim.ts');
-      const flags = parseSimFlags(options);
-      if (flags.type === 'bad') return program.error(`flotilla: ${flags.problem}`);
-      await runSim(flags.flags);
-    });
-  program
-    .command('mutants')
-    .description('inject known bugs one at a time and verify that the simulator detects each')
-    .option('--only <name>', 'test only this bug')
-    .option('--from <number>', 'first seed (default: derived from the Flotilla commit or version)', seedNumber)
-    .option('--workers <count>', 'worker threads (default: one per core)', countNumber)
-    .action(async (options: { readonly only?: string; readonly from?: number; readonly workers?: number }) => {
-      const { runMutants, parseSimFlags } = await import('./testing/sim.ts');
-      const flags = parseSimFlags(options.only === undefined ? {} : { bug: options.only });
-      if (flags.type === 'bad') return program.error(`flotilla: ${flags.problem}`);
-      const { bug: only } = flags.flags;
-      await runMutants({ ...options, only });
-    });
-}
-
-function addChaos(program: Command): void {
-  program
-    .command('chaos')
-    .description('inject faults into a temporary local cluster and check its responses')
-    .option('--minutes <minutes>', 'duration of the test, such as 30 or 2h', durationIn('minutes', countNumber), 5)
-    .option('--seed <number>', 'seed for the sequence of faults', seedNumber, 1)
-    .addOption(new Option('--nodes <count>', 'number of nodes').choices(['3', '5', '7']).default('3'))
-    .option('--partitions <count>', 'number of partitions', countNumber, 12)
-    .addOption(
-      new Option('--leaders <layout>', 'placement of leaders').choices(['spread', 'together']).default('spread'),
-    )
-    .option('--rate <perSecond>', 'writes per second, and the same number of reads', countNumber, 300)
-    .option('--faults <kinds>', 'comma-separated kinds of fault to inject')
-    .option('--splits', 'start a split before each fault, and cancel half of them')
-    .option('--secure', 'require TLS and tokens (Linux only)')
-    .option('--totals <file>', 'accumulate results across runs in this JSON file')
-    .action(async (options: ChaosOptions) => {
-      const { parseFaultKinds, runChaos } = await import('./testing/chaos.ts');
-      const named = parseFaultKinds(options.faults);
-      if ('problem' in named) return program.error(`flotilla: ${named.problem}`);
-      await runChaos({ ...options, ...named, nodes: Number(options.nodes), totals: options.totals });
-    });
-}
-
-interface ChaosOptions {
-  readonly minutes: number;
-  readonly seed: number;
-  readonly nodes: string;
-  readonly partitions: number;
-  readonly leaders: 'spread' | 'together';
-  readonly rate: number;
-  readonly splits?: boolean;
-  readonly secure?: boolean;
-  readonly faults?: string;
-  readonly totals?: string;
-}
-
-interface SimOptions {
-  readonly liveness?: string | true;
-  readonly neighbours?: string | true;
-  readonly seed?: number;
-  readonly seeds?: number;
-  readonly from?: number;
-  readonly minutes?: number;
-  readonly trace?: boolean;
-  readonly minimize?: boolean;
-  readonly bug?: string;
-  readonly seconds?: number;
-  readonly clients?: number;
-  readonly nodes?: number;
-  readonly partitions?: number;
-  readonly faults?: string;
-  readonly transactions?: boolean;
-  readonly workers?: number;
-}
-
-function addCheck(program: Command): void {
-  program
-    .command('check')
-    .description('check a recorded history for linearizability')
-    .argument('<history>', 'JSON Lines file with one operation per line, or - for standard input')
-    .option(
-      '--seconds <seconds>',
-      'time limit; an undecided check exits with code 1',
-      durationIn('seconds', seconds),
-      60,
-    )
-    .action(async (file: string, options: { readonly seconds: number }) => {
-      const { runCheck } = await import('./testing/check.ts');
-      await runCheck({ file, seconds: options.seconds });
-    });
-}
-
 interface DevFlags {
   readonly partitions?: number | 'auto';
   readonly nodes: string;
@@ -358,26 +217,8 @@ function setOption(): Option {
     });
 }
 
-function seedNumber(text: string): number {
-  if (!/^[0-9]{1,16}$/.test(text) || !Number.isSafeInteger(Number(text))) {
-    throw new InvalidArgumentError('Expected a whole number up to 2^53 - 1.');
-  }
-  return Number(text);
-}
-
-function countNumber(text: string): number {
-  if (!/^[0-9]{1,9}$/.test(text) || Number(text) === 0)
-    throw new InvalidArgumentError('Expected a whole number above 0.');
-  return Number(text);
-}
-
 function portNumber(text: string): number {
   if (!/^[0-9]{1,5}$/.test(text)) throw new InvalidArgumentError('Expected a port number.');
-  return Number(text);
-}
-
-function seconds(text: string): number {
-  if (!/^[0-9]{1,6}(\.[0-9]{1,3})?$/.test(text)) throw new InvalidArgumentError('Expected a number of seconds.');
   return Number(text);
 }
 

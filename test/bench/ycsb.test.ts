@@ -1,7 +1,7 @@
 /** The generators of `ycsb` make the choices that YCSB's core workloads define. */
 import { expect, test } from 'vitest';
 import { recordKey, Records, requestsOf, workloads } from '../../bench/lib/ycsb-generators.js';
-import { Random } from '../../src/simulator/random.ts';
+import { Random } from '../tools/simulator/random.ts';
 
 interface Request {
   operation: string;

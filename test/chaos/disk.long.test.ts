@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
-import { type DiskConditions, FaultyDisks } from '../../src/chaos/disk.ts';
+import { type DiskConditions, FaultyDisks } from '../tools/chaos/disk.ts';
 
 let directory: string;
 beforeAll(() => {

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { longestGaps } from '../../src/chaos/gaps.ts';
-import type { RecordedWrite } from '../../src/chaos/load.ts';
-import { added, noTotals } from '../../src/chaos/totals.ts';
-import { tableOf } from '../../src/chaos/table.ts';
+import { longestGaps } from '../tools/chaos/gaps.ts';
+import type { RecordedWrite } from '../tools/chaos/load.ts';
+import { added, noTotals } from '../tools/chaos/totals.ts';
+import { tableOf } from '../tools/chaos/table.ts';
 
 function write(partition: number, endedAt: number, outcome: RecordedWrite['outcome'] = 'acknowledged'): RecordedWrite {
   return { key: `${partition}`, version: 1, startedAt: endedAt - 1, endedAt, outcome, partition };

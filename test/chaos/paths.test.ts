@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { Paths, pathCount, type Path } from '../../src/chaos/paths.ts';
+import { Paths, pathCount, type Path } from '../tools/chaos/paths.ts';
 import type { TestNode } from '../../src/testing/cluster.ts';
 
 const nodes = ['n1', 'n2', 'n3'].map((nodeId) => ({ nodeId }) as TestNode);

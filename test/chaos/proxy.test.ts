@@ -2,8 +2,8 @@
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { once } from 'node:events';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { Links } from '../../src/chaos/links.ts';
-import { PeerProxy } from '../../src/chaos/proxy.ts';
+import { Links } from '../tools/chaos/links.ts';
+import { PeerProxy } from '../tools/chaos/proxy.ts';
 import { encodeHello, helloBytes } from '../../src/network/transport/hello.ts';
 import { frameOverheadBytes, FrameType, sealFrame } from '../../src/network/transport/wire.ts';
 import type { NodeId } from '../../src/core/ports/ids.ts';

@@ -1,6 +1,6 @@
 /** Tests the version checker, including histories that it must reject. Many other tests depend on it. */
 import { expect, test } from 'vitest';
-import type { Read, Write, WriteOutcome } from '../../src/chaos/versions.ts';
+import type { Read, Write, WriteOutcome } from '../tools/chaos/versions.ts';
 import { violations } from './violations.ts';
 
 function write(version: number, [startedAt, endedAt]: readonly [number, number], outcome: WriteOutcome): Write {

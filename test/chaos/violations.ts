@@ -1,6 +1,6 @@
-import { operationsOf, type History } from '../../src/chaos/versions.ts';
-import { checkHistory } from '../../src/history/check.ts';
-import { describeViolation } from '../../src/history/describe.ts';
+import { operationsOf, type History } from '../tools/chaos/versions.ts';
+import { checkHistory } from '../tools/history/check.ts';
+import { describeViolation } from '../tools/history/describe.ts';
 
 /** Describes a response that a linearizable, durable store could not have given. Empty if there is none. */
 export function violations(history: History): string[] {

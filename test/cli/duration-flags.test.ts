@@ -2,11 +2,15 @@
 import type { Command } from 'commander';
 import { expect, it } from 'vitest';
 import { buildProgram } from '../../src/cli/program.ts';
+import { buildProgram as buildTools } from '../tools/program.ts';
+
+const programs = [buildProgram(() => Promise.resolve()), buildTools()];
 
 function parse(words: string, flag: string, text: string): unknown {
-  let command: Command | undefined = buildProgram(() => Promise.resolve());
-  for (const word of words.split(' ')) command = command?.commands.find((one) => one.name() === word);
-  return command?.options.find(({ long }) => long === flag)?.parseArg?.(text, undefined);
+  let found: readonly Command[] = programs;
+  for (const word of words.split(' '))
+    found = found.flatMap(({ commands }) => commands.filter((one) => one.name() === word));
+  return found[0]?.options.find(({ long }) => long === flag)?.parseArg?.(text, undefined);
 }
 
 it.each([
@@ -17,7 +21,7 @@ it.each([
   ['sim', '--minutes', '2h', 120],
   ['sim', '--seconds', '2m', 120],
   ['chaos', '--minutes', '1h30m', 90],
-  ['check', '--seconds', '500ms', 0.5],
+  ['check-history', '--seconds', '500ms', 0.5],
   ['cert renew', '--days', '52w', 364],
 ])('%s takes %s %s', (words, flag, text, value) => {
   expect(parse(words, flag, text)).toBe(value);
@@ -39,7 +43,7 @@ it.each([
 });
 
 it('every command uses the defaults that its help shows', () => {
-  const commands = [buildProgram(() => Promise.resolve())];
+  const commands = [...programs];
   for (const command of commands) {
     commands.push(...command.commands);
     for (const option of command.options.filter(({ defaultValue }) => defaultValue !== undefined)) {

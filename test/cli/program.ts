@@ -4,6 +4,7 @@ import { fileURLToPath } from 'node:url';
 
 export const launcher = fileURLToPath(new URL('../../src/flotilla.js', import.meta.url));
 export const program = fileURLToPath(new URL('../../dist/flotilla.js', import.meta.url));
+const tools = fileURLToPath(new URL('../tools/main.ts', import.meta.url));
 
 export interface Finished {
   readonly code: number | null;
@@ -67,6 +68,11 @@ export function start(words: readonly string[], options: StartOptions = {}): Run
 
 export function run(words: readonly string[], options: StartOptions = {}): Promise<Finished> {
   return start(words, options).finished;
+}
+
+/** Runs `sim`, `mutants`, `chaos` or `check-history`, as `npm run` does. */
+export function runTool(words: readonly string[], options: StartOptions = {}): Promise<Finished> {
+  return run(words, { ...options, script: tools });
 }
 
 /** The program's messages for the user, without the logs. */

@@ -39,13 +39,7 @@ it('is the only way to align columns, apart from those that are listed here', ()
   const padding = files.filter((name) => readFileSync(join(root, name), 'utf8').includes('.padEnd('));
   // They print rows as they come, or have fixed widths. Only `config` has a user's text before its last column.
   // The check of released columns finds only the calls of `table`, so add a new one to `print-tables.js` by hand.
-  const others = [
-    'backup/inspect-run.ts',
-    'doctor/finding-lines.ts',
-    'program.ts',
-    'terminal/progress.ts',
-    'testing/sim.ts',
-  ];
+  const others = ['backup/inspect-run.ts', 'doctor/finding-lines.ts', 'program.ts', 'terminal/progress.ts'];
   expect(padding.map(withSlashes).sort()).toEqual([...others, 'terminal/table.ts'].sort());
 });
 

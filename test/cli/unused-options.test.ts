@@ -115,7 +115,6 @@ it.each([
   ['lock l --kill-after 1s', '--kill-after has no effect without a command'],
   ['recover --data missing --lost n2 --plan a --plans b', '--plans has no effect with --plan'],
   ['recover --data missing --lost n2 --plan a --unsafe', '--unsafe has no effect with --plan'],
-  ['sim --seeds 1 --trace', '--trace has no effect without --seed'],
   ['del --prefix a/ --prefix a/', undefined],
   ['put k v --content-type=--json', undefined],
   ['put k ""', undefined],

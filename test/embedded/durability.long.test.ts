@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { open } from '../../src/embedded/open.ts';
-import { FaultyDisks } from '../../src/chaos/disk.ts';
+import { FaultyDisks } from '../tools/chaos/disk.ts';
 import { straceMissing, unsyncedLogFiles, watchSyncs } from '../process/support/strace.ts';
 import { answeredTooEarly, type Interval } from '../process/support/sync-calls.ts';
 import { root, runNode, scratchDirectory, startModule, startShared, type Driven } from './application.ts';

@@ -1,7 +1,7 @@
 /** The checker agrees with a brute-force search on small valid and invalid histories. */
 import { expect, test } from 'vitest';
-import { checkHistory } from '../../src/history/check.ts';
-import type { Operation } from '../../src/history/types.ts';
+import { checkHistory } from '../tools/history/check.ts';
+import type { Operation } from '../tools/history/types.ts';
 import { isLinearizable } from './brute-force.ts';
 import { linearizableHistory, seeded } from './generator.ts';
 

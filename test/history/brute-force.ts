@@ -1,5 +1,5 @@
 /** Checks linearizability by trying all orders, so it cannot share a faulty shortcut with the checker. */
-import type { GetOutput, Operation, PutOutput } from '../../src/history/types.ts';
+import type { GetOutput, Operation, PutOutput } from '../tools/history/types.ts';
 
 interface State {
   readonly value: string | null;

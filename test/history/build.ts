@@ -1,5 +1,5 @@
 /** Shorthands for operations on one key. */
-import type { Operation } from '../../src/history/types.ts';
+import type { Operation } from '../tools/history/types.ts';
 
 type Times = readonly [number, number];
 

@@ -1,8 +1,8 @@
 /** Histories that a linearizable store can and cannot produce. */
 import { describe, expect, it } from 'vitest';
-import { checkHistory, type Violation } from '../../src/history/check.ts';
-import { describeViolation } from '../../src/history/describe.ts';
-import type { Operation } from '../../src/history/types.ts';
+import { checkHistory, type Violation } from '../tools/history/check.ts';
+import { describeViolation } from '../tools/history/describe.ts';
+import type { Operation } from '../tools/history/types.ts';
 import { isLinearizable } from './brute-force.ts';
 import { failed, get, put, remove, unknown } from './build.ts';
 

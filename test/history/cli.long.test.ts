@@ -1,12 +1,11 @@
-/** Tests the output and exit codes of the built `flotilla check`. */
-import { spawn } from 'node:child_process';
+/** Tests the output and exit codes of `npm run check-history`. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { formatOperation } from './format-operation.ts';
-import type { Operation } from '../../src/history/types.ts';
-import { launcher, run, type Finished } from '../cli/program.ts';
+import type { Operation } from '../tools/history/types.ts';
+import { runTool, type Finished } from '../cli/program.ts';
 import { get, put } from './build.ts';
 import { linearizableHistory, seeded } from './generator.ts';
 
@@ -24,7 +23,7 @@ function file(content: string): string {
 }
 
 function check(...words: readonly string[]): Promise<Finished> {
-  return run(['check', ...words], { cwd: directory });
+  return runTool(['check-history', ...words], { cwd: directory });
 }
 
 const stale = [put('one', [0, 1]), put('two', [2, 3]), get('two', [4, 5]), get('one', [6, 7])];
@@ -65,11 +64,7 @@ test('a timeout exits with 1, and is not reported as a pass', async () => {
 });
 
 test('- reads standard input', async () => {
-  const child = spawn(process.execPath, [launcher, 'check', '-'], { stdio: ['pipe', 'pipe', 'inherit'] });
-  let stdout = '';
-  child.stdout.on('data', (chunk: Buffer) => (stdout += chunk.toString()));
-  child.stdin.end(lines(stale.slice(0, 3)));
-  const code = await new Promise((resolve) => child.on('close', resolve));
+  const { code, stdout } = await runTool(['check-history', '-'], { input: lines(stale.slice(0, 3)) });
   expect(stdout).toMatch(/^standard input: linearizable: 3 operations on 1 key, checked in [0-9]+ ms\n$/);
   expect(code).toBe(0);
 });
@@ -96,4 +91,22 @@ test.each([
   ['an empty file', '\n', 'flotilla: history.jsonl: the history contains no operations\n'],
 ])('%s is not a history and exits with 2', async (_, content, stderr) => {
   expect(await check(file(content))).toEqual({ code: 2, stdout: '', stderr });
+});
+
+test.each([
+  ['line 2: it has too many JSON values', () => `\n{"then":[${'{},'.repeat(24 * 1024 * 1024)}{}]}`],
+  ['line 1: it is larger than 86 MiB', () => 'x'.repeat(90_200_000)],
+])('a line that would exhaust the heap is refused: %s', async (problem, content) => {
+  const environment = { NODE_OPTIONS: '--max-old-space-size=512' };
+  const { code, stderr } = await runTool(['check-history', '-'], { input: content(), environment });
+  expect([code, stderr]).toEqual([2, expect.stringContaining(problem)]);
+});
+
+test('the limits apply to each line', async () => {
+  const fields = { process: 1, op: 'get', key: 'k', input: null, output: null, call: 0, return: 1, outcome: 'ok' };
+  // Together, the fields that the checker does not know would not fit the heap.
+  const input = `${JSON.stringify(fields).slice(0, -1)},"trace":[${'{},'.repeat(100_000)}{}]}\n`.repeat(30);
+  const environment = { NODE_OPTIONS: '--max-old-space-size=96' };
+  const { code, stdout } = await runTool(['check-history', '-'], { input, environment });
+  expect([code, stdout]).toEqual([0, expect.stringContaining('30 operations')]);
 });

@@ -3,11 +3,11 @@
  * some of which have a changed response.
  */
 import { describe, expect, test } from 'vitest';
-import { checkHistory } from '../../src/history/check.ts';
-import { describeViolation } from '../../src/history/describe.ts';
-import { parseOperation } from '../../src/history/jsonl.ts';
+import { checkHistory } from '../tools/history/check.ts';
+import { describeViolation } from '../tools/history/describe.ts';
+import { parseOperation } from '../tools/history/jsonl.ts';
 import { formatOperation } from './format-operation.ts';
-import type { Condition, Operation } from '../../src/history/types.ts';
+import type { Condition, Operation } from '../tools/history/types.ts';
 import { get, put, remove, unknown } from './build.ts';
 import { isLinearizable } from './brute-force.ts';
 import { seeded } from './generator.ts';

@@ -1,4 +1,4 @@
-import type { Operation } from '../../src/history/types.ts';
+import type { Operation } from '../tools/history/types.ts';
 
 /** Includes the trailing newline. */
 export function formatOperation({

@@ -1,5 +1,5 @@
 /** Generates histories of a correct register from a seed. They are linearizable by construction. */
-import type { Operation } from '../../src/history/types.ts';
+import type { Operation } from '../tools/history/types.ts';
 
 /** Uniform in [0, 1), from an integer seed (mulberry32). */
 export function seeded(seed: number): () => number {

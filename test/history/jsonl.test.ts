@@ -1,6 +1,6 @@
 /** A formatted history can be parsed again, and a malformed one is rejected with its line number. */
 import { describe, expect, it } from 'vitest';
-import { parseOperation, readHistory } from '../../src/history/jsonl.ts';
+import { parseOperation, readHistory } from '../tools/history/jsonl.ts';
 import { formatOperation } from './format-operation.ts';
 import { failed, get, put, remove, unknown } from './build.ts';
 import { linearizableHistory, seeded } from './generator.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { findAnomaly, type ListStep, type ListTransaction } from '../../src/history/list-append.ts';
-import { Random } from '../../src/simulator/random.ts';
+import { findAnomaly, type ListStep, type ListTransaction } from '../tools/history/list-append.ts';
+import { Random } from '../tools/simulator/random.ts';
 
 const append = (key: string, element: number): ListStep => ({ op: 'append', key, element });
 const read = (key: string, ...list: number[]): ListStep => ({ op: 'read', key, list });

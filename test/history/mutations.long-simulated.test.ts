@@ -1,7 +1,7 @@
 /** Valid histories become invalid when one response is falsified, and must all be rejected. */
 import { expect, test } from 'vitest';
-import { checkHistory } from '../../src/history/check.ts';
-import type { GetOutput, Operation, PutOutput } from '../../src/history/types.ts';
+import { checkHistory } from '../tools/history/check.ts';
+import type { GetOutput, Operation, PutOutput } from '../tools/history/types.ts';
 import { linearizableHistory, seeded } from './generator.ts';
 
 const histories = 150;

@@ -1,7 +1,7 @@
 /** The range clients accept a correct store, and notice one that ignores ranges. */
 import { expect, test } from 'vitest';
-import { brokenRule, RangeClients, type RangeStore } from '../../src/history/range-clients.ts';
-import { Random } from '../../src/simulator/random.ts';
+import { brokenRule, RangeClients, type RangeStore } from '../tools/history/range-clients.ts';
+import { Random } from '../tools/simulator/random.ts';
 
 /** A store in a map. A mark is a prefix with its content, and requests take a random number of promise jobs. */
 async function anomaliesOf(checksRanges: boolean): Promise<{ anomalies: string[]; commits: number }> {

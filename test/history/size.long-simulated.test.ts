@@ -1,7 +1,7 @@
 /** Large histories are checked efficiently, and one that is too hard never passes. */
 import { expect, test } from 'vitest';
-import { checkHistory, type CheckResult } from '../../src/history/check.ts';
-import type { Operation } from '../../src/history/types.ts';
+import { checkHistory, type CheckResult } from '../tools/history/check.ts';
+import type { Operation } from '../tools/history/types.ts';
 import { linearizableHistory, seeded, type HistoryShape } from './generator.ts';
 
 /** Several times what the search needs, and far less than an exponential one would. */

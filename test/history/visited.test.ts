@@ -1,6 +1,6 @@
 /** The memoization of the search never forgets a configuration or confuses two. */
 import { expect, test } from 'vitest';
-import { UsageCounts, VisitedSet } from '../../src/history/visited.ts';
+import { UsageCounts, VisitedSet } from '../tools/history/visited.ts';
 import { seeded } from './generator.ts';
 
 test('equal usage counts get the same id, whatever the order of their uses', () => {

@@ -9,8 +9,6 @@ import ts from 'typescript';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import manifest from '../../package.json' with { type: 'json' };
 import { freePortBlock } from '../../src/testing/ports.ts';
-import { mutants, simulatedBugs } from '../../src/simulator/mutants/mutants.ts';
-import { patchModules } from '../../src/simulator/mutants/patch.ts';
 import { workingTree } from './support/builds.js';
 
 const installTimeoutMs = 600_000;
@@ -130,30 +128,6 @@ describe('installed globally', () => {
 
   test('flotilla dev serves writes and reads', () => expectDevClusterServes(flotilla));
 
-  test('the commands outside the bundle find their modules', async () => {
-    expect(
-      await run(root, flotilla, 'sim', '--from', '1', '--seeds', '1', '--seconds', '1', '--workers', '1'),
-    ).not.toBe('');
-    await expect(run(root, flotilla, 'check', 'missing.jsonl')).rejects.toThrow(/^flotilla: .*missing\.jsonl/m);
-  });
-
-  test('the simulator finds the modules that its seeded bugs patch', async () => {
-    const read = (file: string) => readFileSync(join(prefix, 'lib/node_modules/flotilla/dist', `${file}.js`), 'utf8');
-    for (const bug of simulatedBugs) expect(() => patchModules(mutants[bug], read), bug).not.toThrow();
-    const printed = await run(
-      root,
-      flotilla,
-      'mutants',
-      '--only',
-      'vote-before-durable',
-      '--from',
-      '1',
-      '--workers',
-      '1',
-    );
-    expect(printed).toContain('1 of 1 caught');
-  });
-
   test('the client and the Keyv store load without server code and without any dependency', async () => {
     const alone = join(root, 'client-only');
     for (const path of ['package.json', 'dist/lib']) {
@@ -172,19 +146,13 @@ test('the tarball holds the built program and its license, and no sources or tes
     'README.md',
     'dist/bundle/LICENSES.txt',
     'package.json',
-    'src/chaos/disk.c',
     'src/command.js',
     'src/flotilla.js',
   ]);
 });
 
 /** The modules that no import names. */
-const loadedByPath = [
-  'dist/flotilla.js',
-  'dist/bundle/embedded-worker.js',
-  'dist/bundle/embedded-node.js',
-  'dist/simulator/worker.js',
-];
+const loadedByPath = ['dist/flotilla.js', 'dist/bundle/embedded-worker.js', 'dist/bundle/embedded-node.js'];
 
 test('the tarball holds exactly the modules and declarations that the command and the exports reach', async () => {
   const exported = Object.values(manifest.exports).flatMap((target) =>

@@ -1,5 +1,5 @@
 /** Stories for the seeded bugs in backups. Each returns the keys in the file. x was acknowledged before y began. */
-import { clientContext } from '../../src/simulator/workload/context.ts';
+import { clientContext } from '../tools/simulator/workload/context.ts';
 import { put } from '../core/kv/partition.ts';
 import {
   cutAt,

@@ -5,7 +5,7 @@ import { encodeMapChange } from '../../src/cluster/map/records.ts';
 import { rebuildSources } from '../../src/server/node/quarantine/quarantined-directory.ts';
 import type { NodeId } from '../../src/core/ports/ids.ts';
 import type { ReplicaId } from '../../src/core/raft/types.ts';
-import { openMemoryStorage } from '../../src/simulator/memory-storage.ts';
+import { openMemoryStorage } from '../tools/simulator/memory-storage.ts';
 import { AnnouncementWorld, n2 } from '../cluster/addresses/world.ts';
 import { JoinsWorld } from '../cluster/controller/joins-world.ts';
 import { fourNodes } from '../cluster/controller/controller-world.ts';

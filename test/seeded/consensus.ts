@@ -5,7 +5,7 @@ import { defaults } from '../../src/config/config.ts';
 import { encodeConfiguration } from '../../src/core/raft/configuration.ts';
 import { EntryKind } from '../../src/core/raft/types.ts';
 import type { NodeId } from '../../src/core/ports/ids.ts';
-import { openMemoryStorage } from '../../src/simulator/memory-storage.ts';
+import { openMemoryStorage } from '../tools/simulator/memory-storage.ts';
 import {
   appendEntries,
   appended,

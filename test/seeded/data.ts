@@ -7,7 +7,7 @@ import { DigestJobs } from '../../src/cluster/scrub/digest-jobs.ts';
 import { defaults } from '../../src/config/config.ts';
 import type { LogIndex } from '../../src/core/raft/types.ts';
 import type { NodeId } from '../../src/core/ports/ids.ts';
-import { openMemoryStorage, type MemoryStorage } from '../../src/simulator/memory-storage.ts';
+import { openMemoryStorage, type MemoryStorage } from '../tools/simulator/memory-storage.ts';
 import { named, Partition, put } from '../core/kv/partition.ts';
 import { World, type Asked } from '../cluster/replica/world.ts';
 import { VirtualClock } from '../cluster/virtual-clock.ts';

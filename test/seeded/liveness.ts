@@ -1,10 +1,10 @@
 /** Stories for the bugs that keep a cluster from healing. Most are small simulations with a lasting fault. */
 import { expect } from 'vitest';
 import type { NodeId } from '../../src/core/ports/ids.ts';
-import { Random } from '../../src/simulator/random.ts';
-import { simulate } from '../../src/simulator/simulation.ts';
-import type { Swarm } from '../../src/simulator/swarm.ts';
-import { putBytes } from '../../src/simulator/workload/client.ts';
+import { Random } from '../tools/simulator/random.ts';
+import { simulate } from '../tools/simulator/simulation.ts';
+import type { Swarm } from '../tools/simulator/swarm.ts';
+import { putBytes } from '../tools/simulator/workload/client.ts';
 import { Nodes } from '../server/node/world.ts';
 import { plain } from '../simulator/kept-seeds.ts';
 import type { Story } from './story.ts';

@@ -2,8 +2,8 @@
 import { Pace } from '../../src/cluster/scheduler/pace.ts';
 import { RequestQueue } from '../../src/cluster/scheduler/request-queue.ts';
 import { defaults } from '../../src/config/config.ts';
-import type { LoadName } from '../../src/simulator/neighbours/loads.ts';
-import { simulate } from '../../src/simulator/simulation.ts';
+import type { LoadName } from '../tools/simulator/neighbours/loads.ts';
+import { simulate } from '../tools/simulator/simulation.ts';
 import { besideNeighbour } from '../simulator/kept-seeds.ts';
 import type { Story } from './story.ts';
 

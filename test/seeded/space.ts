@@ -1,8 +1,8 @@
 /** Stories for the bugs in how moves use disk space. Each is one calm round on small disks, which the seed sizes. */
 import { expect } from 'vitest';
-import { simulate } from '../../src/simulator/simulation.ts';
-import type { SpacePlan } from '../../src/simulator/swarm-parameters.ts';
-import type { Swarm } from '../../src/simulator/swarm.ts';
+import { simulate } from '../tools/simulator/simulation.ts';
+import type { SpacePlan } from '../tools/simulator/swarm-parameters.ts';
+import type { Swarm } from '../tools/simulator/swarm.ts';
 import { calmRound } from '../simulator/space/calm-round.ts';
 import type { Story } from './story.ts';
 

@@ -1,9 +1,9 @@
 import { sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { vi, type WorkerGlobalState } from 'vitest';
-import { mutants, type SeededBug } from '../../src/simulator/mutants/mutants.ts';
-import { isCrash, moduleUrl, patchModules } from '../../src/simulator/mutants/patch.ts';
-import type { Violation } from '../../src/simulator/violation.ts';
+import { mutants, type SeededBug } from '../tools/simulator/mutants/mutants.ts';
+import { isCrash, moduleUrl, patchModules } from '../tools/simulator/mutants/patch.ts';
+import type { Violation } from '../tools/simulator/violation.ts';
 
 /** The shortest scenario that shows a seeded bug. */
 export interface Story {

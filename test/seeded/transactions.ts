@@ -5,8 +5,8 @@ import type { Decision, TransactionId } from '../../src/core/kv/intents.ts';
 import type { KvBackend } from '../../src/server/service/backend.ts';
 import { RequestMemory } from '../../src/server/service/memory-budget.ts';
 import { Resolver } from '../../src/server/service/transactions/resolver.ts';
-import { prefixQuery } from '../../src/simulator/workload/client.ts';
-import { clientContext } from '../../src/simulator/workload/context.ts';
+import { prefixQuery } from '../tools/simulator/workload/client.ts';
+import { clientContext } from '../tools/simulator/workload/context.ts';
 import { Partition, put } from '../core/kv/partition.ts';
 import {
   cutAt,

@@ -2,7 +2,7 @@
 import { supportedLevel } from '../../src/core/feature-levels.ts';
 import { metadataPartition } from '../../src/cluster/map/records.ts';
 import type { Admin } from '../../src/server/service/admin.ts';
-import type { SimNode } from '../../src/simulator/world/sim-node.ts';
+import type { SimNode } from '../tools/simulator/world/sim-node.ts';
 import { Nodes } from '../server/node/world.ts';
 import type { Story } from './story.ts';
 

@@ -7,14 +7,14 @@ import { TransactionTable } from '../../src/core/kv/transaction-table.ts';
 import type { PartitionId } from '../../src/core/ports/ids.ts';
 import { decodeChanges, encodeChanges } from '../../src/server/service/watch/changes-messages.ts';
 import type { WatchSink } from '../../src/server/service/watch/watcher.ts';
-import { clientContext } from '../../src/simulator/workload/context.ts';
+import { clientContext } from '../tools/simulator/workload/context.ts';
 import { put } from '../core/kv/partition.ts';
 import { write } from '../server/node/backup-world.ts';
 import { numbered, SplitWorld } from '../server/node/split-world.ts';
 import { Nodes } from '../server/node/world.ts';
 import { Clients } from '../server/node/clients.ts';
 import { Listener, listen } from '../server/node/listener.ts';
-import { Random } from '../../src/simulator/random.ts';
+import { Random } from '../tools/simulator/random.ts';
 import * as whole from '../server/service/watch/whole/stories.ts';
 import type { Story } from './story.ts';
 

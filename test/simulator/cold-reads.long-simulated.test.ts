@@ -1,7 +1,7 @@
 /** Simulated nodes must prefetch, and see prefetches fail. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { StatePrefetcher } from '../../src/storage/state/prefetcher.ts';
-import { simulate } from '../../src/simulator/simulation.ts';
+import { simulate } from '../tools/simulator/simulation.ts';
 import { basic } from './kept-seeds.ts';
 
 test('prefetches that finish late or fail violate no invariant', async () => {

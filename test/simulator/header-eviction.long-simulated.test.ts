@@ -1,6 +1,6 @@
 /** Simulated nodes must reach the code that runs after a header was evicted from the cache. */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { simulate } from '../../src/simulator/simulation.ts';
+import { simulate } from '../tools/simulator/simulation.ts';
 import { HeaderCache } from '../../src/storage/state/header-cache.ts';
 import { basic } from './kept-seeds.ts';
 

@@ -1,7 +1,7 @@
 /** Idle traffic does not grow with the partition count. */
 import { expect, test } from 'vitest';
-import { totalOf, type LoadByKind } from '../../src/simulator/traffic/meter.ts';
-import { TrafficWorld } from '../../src/simulator/traffic/world.ts';
+import { totalOf, type LoadByKind } from '../tools/simulator/traffic/meter.ts';
+import { TrafficWorld } from '../tools/simulator/traffic/world.ts';
 
 const nodes = 12;
 const few = 16;

@@ -1,5 +1,5 @@
 /** Runs of the simulator that once found a bug. The overrides switch off what seeds have come to select since. */
-import type { Swarm } from '../../src/simulator/swarm.ts';
+import type { Swarm } from '../tools/simulator/swarm.ts';
 
 interface KeptSeed {
   readonly title: string;

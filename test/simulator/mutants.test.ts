@@ -1,20 +1,16 @@
 /**
- * The patches in `src/simulator/mutants/` still fit the code. `test/seeded-bugs.long-simulated.test.ts` checks what
+ * The patches in `test/tools/simulator/mutants/` still fit the code. `test/seeded-bugs.long-simulated.test.ts` checks what
  * they do.
  */
-import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { mutants, seededBugs } from '../../src/simulator/mutants/mutants.ts';
-import { patchModules, type Edit, type Mutant } from '../../src/simulator/mutants/patch.ts';
+import { mutants, seededBugs } from '../tools/simulator/mutants/mutants.ts';
+import { patchModules, readModule, type Edit, type Mutant } from '../tools/simulator/mutants/patch.ts';
 
-const readCompiled = (file: string): string => readFileSync(new URL(`../../dist/${file}.js`, import.meta.url), 'utf8');
-
-test.each(seededBugs)('the patch of %s applies to the sources and to the compiled modules', (bug) => {
+test.each(seededBugs)('the patch of %s applies to the sources', (bug) => {
   const mutant: Mutant = mutants[bug];
   expect(() => patchModules(mutant)).not.toThrow();
-  expect(() => patchModules(mutant, readCompiled)).not.toThrow();
   for (const [name, file] of mutant.edits.flatMap(({ imports = {} }) => Object.entries(imports))) {
-    expect(new RegExp(`^export .*\\b${name}\\b`, 'm').test(readCompiled(file)), `${file} exports ${name}`).toBe(true);
+    expect(new RegExp(`^export .*\\b${name}\\b`, 'm').test(readModule(file)), `${file} exports ${name}`).toBe(true);
   }
 });
 

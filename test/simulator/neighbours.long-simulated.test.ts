@@ -1,8 +1,8 @@
 /** Every heavy load beside a neighbour. `test/seeded/scheduler.ts` adds two runs, and shows that the checks can fail. */
 import { expect, test } from 'vitest';
-import type { LoadName } from '../../src/simulator/neighbours/loads.ts';
-import { simulate } from '../../src/simulator/simulation.ts';
-import { run } from '../cli/program.ts';
+import type { LoadName } from '../tools/simulator/neighbours/loads.ts';
+import { simulate } from '../tools/simulator/simulation.ts';
+import { runTool } from '../cli/program.ts';
 import { besideNeighbour } from './kept-seeds.ts';
 
 const seeds: Record<LoadName, readonly number[]> = {
@@ -28,7 +28,7 @@ for (const [load, ofLoad] of Object.entries(seeds) as [LoadName, readonly number
 }
 
 test('the command reports that a prefix delete does not hurt the neighbour', async () => {
-  const { code, stdout, stderr } = await run(['sim', '--seed', '2', '--neighbours', 'delete', '--partitions', '1']);
+  const { code, stdout, stderr } = await runTool(['sim', '--seed', '2', '--neighbours', 'delete', '--partitions', '1']);
   expect(code, stdout + stderr).toBe(0);
   expect(stdout).toMatch(/^seed 2: delete by \w+, 1 partitions, .*; [1-9]\d+ calls .*\nno violations found\n$/);
 });

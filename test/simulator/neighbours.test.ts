@@ -3,10 +3,10 @@ import { expect, test } from 'vitest';
 import { defaults } from '../../src/config/config.ts';
 import type { LeaseId } from '../../src/core/kv/leases.ts';
 import { workOf } from '../../src/server/http/server/request-work.ts';
-import { calls, type Call } from '../../src/simulator/neighbours/calls.ts';
-import { keysOf } from '../../src/simulator/neighbours/loads.ts';
-import { poolThreads, Processor } from '../../src/simulator/world/machine/processor.ts';
-import { SimScheduler } from '../../src/simulator/world/scheduler.ts';
+import { calls, type Call } from '../tools/simulator/neighbours/calls.ts';
+import { keysOf } from '../tools/simulator/neighbours/loads.ts';
+import { poolThreads, Processor } from '../tools/simulator/world/machine/processor.ts';
+import { SimScheduler } from '../tools/simulator/world/scheduler.ts';
 
 function processorOn(scheduler: SimScheduler): Processor {
   return new Processor({ scheduler, setting: { rate: 1, wallOffsetMs: 0 }, deliver: (event) => event() });

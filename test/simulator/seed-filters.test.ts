@@ -1,8 +1,8 @@
-/** `flotilla mutants` would search forever for a seed that a changed swarm no longer produces. */
+/** `npm run mutants` would search forever for a seed that a changed swarm no longer produces. */
 import { expect, test } from 'vitest';
-import { drawSwarm } from '../../src/simulator/draw-swarm.ts';
-import { simulatedBugs } from '../../src/simulator/mutants/mutants.ts';
-import { suitsBug } from '../../src/simulator/mutants/seed-filters.ts';
+import { drawSwarm } from '../tools/simulator/draw-swarm.ts';
+import { simulatedBugs } from '../tools/simulator/mutants/mutants.ts';
+import { suitsBug } from '../tools/simulator/mutants/seed-filters.ts';
 
 test('some seed suits each bug', () => {
   let unsuited = simulatedBugs;

@@ -3,13 +3,13 @@
  * seeds.
  */
 import { expect, test } from 'vitest';
-import { run } from '../cli/program.ts';
+import { runTool } from '../cli/program.ts';
 
 /**
  * The seed selects a small cluster and many kinds of fault. The run keeps its default length, because one shorter than
- * a simulated minute does not count (`src/simulator/busy.ts`).
+ * a simulated minute does not count (`test/tools/simulator/busy.ts`).
  */
-const simulate = (...words: string[]) => run(['sim', '--from', '243', '--seeds', '1', '--workers', '1', ...words]);
+const simulate = (...words: string[]) => runTool(['sim', '--from', '243', '--seeds', '1', '--workers', '1', ...words]);
 
 test('a seed violates no invariant', async () => {
   const { code, stdout, stderr } = await simulate();

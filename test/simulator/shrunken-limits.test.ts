@@ -2,8 +2,8 @@
 import { expect, test } from 'vitest';
 import { defaults } from '../../src/config/config.ts';
 import { configKeys } from '../../src/config/schema.ts';
-import { Random } from '../../src/simulator/random.ts';
-import { drawShrunkenLimits, withLimits } from '../../src/simulator/shrunken-limits.ts';
+import { Random } from '../tools/simulator/random.ts';
+import { drawShrunkenLimits, withLimits } from '../tools/simulator/shrunken-limits.ts';
 
 test('every shrunken limit is a setting, within its range and below its default', () => {
   const drawn = Array.from({ length: 100 }, (_, seed) => drawShrunkenLimits(new Random(seed))).flatMap((limits) =>

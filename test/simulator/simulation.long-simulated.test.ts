@@ -2,14 +2,14 @@
 import { spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
-import { isBusy, type Activity } from '../../src/simulator/busy.ts';
-import { simulate } from '../../src/simulator/simulation.ts';
+import { isBusy, type Activity } from '../tools/simulator/busy.ts';
+import { simulate } from '../tools/simulator/simulation.ts';
 import { expectNoLostFields } from '../network/rpc/lost-fields.ts';
 import { basic, keptSeeds } from './kept-seeds.ts';
 
-const program = fileURLToPath(new URL('../../dist/main.js', import.meta.url));
+const program = fileURLToPath(new URL('../tools/main.ts', import.meta.url));
 
-function flotilla(...words: readonly string[]): { readonly status: number | null; readonly output: string } {
+function tool(...words: readonly string[]): { readonly status: number | null; readonly output: string } {
   const { status, stdout, stderr } = spawnSync(process.execPath, [program, ...words], {
     encoding: 'utf8',
     // A trace can exceed the default of 1 MiB.
@@ -54,7 +54,7 @@ test('a seed and its flags produce the same run in two processes, with or withou
   const hashes = new Set<string>();
   for (const { seed, flags, swarm } of runs) {
     const { traceHash, violation } = await simulate({ seed, swarm: { ...swarm, seconds: 12 } });
-    const { status, output } = flotilla('sim', '--seed', String(seed), '--seconds', '12', '--trace', ...flags);
+    const { status, output } = tool('sim', '--seed', String(seed), '--seconds', '12', '--trace', ...flags);
     expect([violation, status]).toEqual([undefined, 0]);
     expect(traceHashIn(output)).toBe(traceHash);
     expect(/^groups: .*/m.exec(output)?.[0]).toMatch(/ [1-9]\d+ multi-key transactions/);
@@ -65,31 +65,32 @@ test('a seed and its flags produce the same run in two processes, with or withou
 
 test('measuring coverage keeps the trace, and a worker measures the same as the main thread', () => {
   const short = ['--seconds', '2', '--nodes', '3', '--partitions', '1', '--clients', '2'];
-  const single = flotilla('sim', '--seed', '1', '--coverage', ...short);
-  const campaign = flotilla('sim', '--from', '1', '--seeds', '1', '--workers', '1', '--coverage', ...short);
+  const single = tool('sim', '--seed', '1', '--coverage', ...short);
+  const campaign = tool('sim', '--from', '1', '--seeds', '1', '--workers', '1', '--coverage', ...short);
   expect([single.status, campaign.status]).toEqual([0, 0]);
-  expect(traceHashIn(single.output)).toBe(traceHashIn(flotilla('sim', '--seed', '1', ...short).output));
+  expect(traceHashIn(single.output)).toBe(traceHashIn(tool('sim', '--seed', '1', ...short).output));
   expect(single.output).toMatch(/^total +[2-8]\d\.\d%/m);
   expect(campaign.output.split('never executed:')[1]).toBe(single.output.split('never executed:')[1]);
 });
 
 test('a failure names the rule, the commit and the command that replays it', () => {
-  const caught = flotilla('sim', '--seed', '1', '--bug', 'vote-before-durable', '--partitions', '2');
+  const caught = tool('sim', '--seed', '1', '--bug', 'vote-before-durable', '--partitions', '2');
   expect(caught.status).toBe(1);
   expect(caught.output).toContain('VIOLATION (spoke too early)');
-  const command = /^replay: npx flotilla (.*)$/m.exec(caught.output)?.[1] ?? '';
-  expect(command).toBe('sim --seed 1 --bug vote-before-durable --partitions 2');
+  const command = /^replay: npm run sim -- (.*)$/m.exec(caught.output)?.[1] ?? '';
+  expect(command).toBe('--seed 1 --bug vote-before-durable --partitions 2');
   const timeless = (output: string): string => output.replace(/^.* simulated s in .*$/m, '');
-  expect(timeless(flotilla(...command.split(' ')).output)).toBe(timeless(caught.output));
+  expect(timeless(tool('sim', ...command.split(' ')).output)).toBe(timeless(caught.output));
 });
 
 test.each([
   [['sim', '--seed', 'x'], 'Expected a whole number'],
+  [['sim', '--seeds', '1', '--trace'], '--trace has no effect without --seed'],
   [['sim', '--bug', 'none'], 'unknown bug "none"'],
   [['sim', '--bug', 'vote-before-durable', '--coverage'], '--coverage and --bug cannot be used together'],
   [['sim', '--faults', 'kill,flood'], 'unknown fault in --faults; choose from kill, power cut'],
 ])('a usage error exits with code 2: %j', (words, message) => {
-  const { status, output } = flotilla(...words);
+  const { status, output } = tool(...words);
   expect(output).toContain(message);
   expect(status).toBe(2);
 });

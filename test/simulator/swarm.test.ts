@@ -1,6 +1,6 @@
 /** What seeds select. A new parameter needs a stream of its own, so that it changes nothing else about a seed. */
 import { expect, test } from 'vitest';
-import { drawSwarm } from '../../src/simulator/draw-swarm.ts';
+import { drawSwarm } from '../tools/simulator/draw-swarm.ts';
 import { keptSeeds } from './kept-seeds.ts';
 
 const seeds = Array.from({ length: 400 }, (_, index) => index + 1);

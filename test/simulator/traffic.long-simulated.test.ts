@@ -1,7 +1,7 @@
 /** Counts the traffic that grows with a cluster. `npm run bench -- traffic` shows all of it. */
 import { expect, test } from 'vitest';
-import { activities } from '../../src/simulator/traffic/activities.ts';
-import { TrafficWorld } from '../../src/simulator/traffic/world.ts';
+import { activities } from '../tools/simulator/traffic/activities.ts';
+import { TrafficWorld } from '../tools/simulator/traffic/world.ts';
 
 async function settledWorld(nodes: number): Promise<TrafficWorld> {
   const world = new TrafficWorld({ nodes, partitions: 4 * nodes });

@@ -6,7 +6,7 @@ import fs from 'node:fs';
 import { beforeAll, describe, expect, test } from 'vitest';
 import type { NodeId, PartitionId } from '../../src/core/ports/ids.ts';
 import type { Storage } from '../../src/core/ports/storage.ts';
-import { Random } from '../../src/simulator/random.ts';
+import { Random } from '../tools/simulator/random.ts';
 import type { LogStoreName } from '../../src/storage/database.ts';
 import { DataDirectoryError } from '../../src/storage/directory/data-directory.ts';
 import { openIdentity, type OpenIdentity } from '../../src/storage/directory/identity.ts';

@@ -7,7 +7,7 @@ import type { ReplicaId } from '../../src/core/raft/types.ts';
 import type { RemovedReplica } from '../../src/core/ports/storage.ts';
 import type { DatabaseName } from '../../src/storage/database.ts';
 import { groupKey, RecordKind } from '../../src/storage/format/keys.ts';
-import { openMemoryStorage, type MemoryStorage } from '../../src/simulator/memory-storage.ts';
+import { openMemoryStorage, type MemoryStorage } from '../tools/simulator/memory-storage.ts';
 import {
   append,
   bodies,

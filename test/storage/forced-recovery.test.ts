@@ -7,7 +7,7 @@ import { expect, test } from 'vitest';
 import { EntryKind, type Entry, type LogIndex, type ReplicaId, type Term } from '../../src/core/raft/types.ts';
 import type { Storage } from '../../src/core/ports/storage.ts';
 import { openLevelStorage } from '../../src/storage/level-storage.ts';
-import { openMemoryStorage, type MemoryStorage } from '../../src/simulator/memory-storage.ts';
+import { openMemoryStorage, type MemoryStorage } from '../tools/simulator/memory-storage.ts';
 import type { GroupRecovery } from '../../src/storage/forced-recovery.ts';
 import {
   append,

@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import type { LogIndex } from '../../src/core/raft/types.ts';
 import { openNodeStorage } from '../../src/storage/node-storage.ts';
-import { MemoryDatabase, openMemoryStorage, type MemoryStorage } from '../../src/simulator/memory-storage.ts';
+import { MemoryDatabase, openMemoryStorage, type MemoryStorage } from '../tools/simulator/memory-storage.ts';
 import {
   bodies,
   bytes,

@@ -5,7 +5,7 @@
 import { describe, expect, test, vi } from 'vitest';
 import type { DatabaseName } from '../../src/storage/database.ts';
 import { groupKey, indexKey, nodePartition, RecordKind, valueKey, type Area } from '../../src/storage/format/keys.ts';
-import { MemoryDatabase, openMemoryStorage, type MemoryStorage } from '../../src/simulator/memory-storage.ts';
+import { MemoryDatabase, openMemoryStorage, type MemoryStorage } from '../tools/simulator/memory-storage.ts';
 import { testConfig } from './config.ts';
 import { importWithBug } from '../seeded/story.ts';
 import {
@@ -446,7 +446,7 @@ test('install-state-before-index: a crash before the log write leaves the state 
   };
   const patched = await importWithBug(
     'install-state-before-index',
-    () => import('../../src/simulator/memory-storage.ts'),
+    () => import('../tools/simulator/memory-storage.ts'),
   );
   expect([await told(openMemoryStorage), await told(patched.openMemoryStorage)]).toEqual([
     '6 of 2: old old - old -, log 1-8 term 1',

@@ -1,4 +1,4 @@
-import { openMemoryStorage, type MemoryStorage } from '../../src/simulator/memory-storage.ts';
+import { openMemoryStorage, type MemoryStorage } from '../tools/simulator/memory-storage.ts';
 import { testConfig } from './config.ts';
 import { storageContract } from './contract.ts';
 

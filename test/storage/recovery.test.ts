@@ -3,11 +3,7 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import type { LogIndex } from '../../src/core/raft/types.ts';
 import { groupKey, indexKey, nodePartition, RecordKind, valueKey } from '../../src/storage/format/keys.ts';
 import type { DatabaseName } from '../../src/storage/database.ts';
-import {
-  openMemoryStorage,
-  type MemoryStorage,
-  type MemoryStorageOptions,
-} from '../../src/simulator/memory-storage.ts';
+import { openMemoryStorage, type MemoryStorage, type MemoryStorageOptions } from '../tools/simulator/memory-storage.ts';
 import {
   append,
   bytes,

@@ -23,7 +23,7 @@ import {
   stateOf,
   transferFrom,
 } from './building.ts';
-import { openMemoryStorage } from '../../src/simulator/memory-storage.ts';
+import { openMemoryStorage } from '../tools/simulator/memory-storage.ts';
 import { testConfig } from './config.ts';
 import { TombstoneDatabase } from './tombstone-database.ts';
 

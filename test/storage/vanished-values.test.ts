@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { expect, test } from 'vitest';
 import { valueKey } from '../../src/storage/format/keys.ts';
-import { openMemoryStorage, type MemoryStorage } from '../../src/simulator/memory-storage.ts';
+import { openMemoryStorage, type MemoryStorage } from '../tools/simulator/memory-storage.ts';
 import {
   append,
   bytes,

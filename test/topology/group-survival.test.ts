@@ -1,7 +1,7 @@
 /** The failures that one group survives, compared with a search through all sets of nodes. */
 import { expect, test } from 'vitest';
 import { lossesTolerated, spareVoters, survives, type Voters } from '../../src/topology/group-survival.ts';
-import { Random } from '../../src/simulator/random.ts';
+import { Random } from '../tools/simulator/random.ts';
 
 const three = ['a', 'b', 'c'];
 const five = ['a', 'b', 'c', 'd', 'e'];

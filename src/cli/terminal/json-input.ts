@@ -13,12 +13,9 @@ const shapeLimits = { valuesMax: 1024 * 1024, depthMax: 1000 };
 /** Its message is a clause, such as "it is nested too deeply". */
 export class OversizedJson extends Error {
   override readonly name = 'OversizedJson';
-  /** Counts from 1. Only `readJsonLines` sets it. */
-  readonly line: number | undefined;
 
-  constructor(excess: string, line?: number) {
+  constructor(excess: string) {
     super(`it ${excess}`);
-    this.line = line;
   }
 }
 
@@ -34,27 +31,14 @@ export async function readJsonText(source: AsyncIterable<Uint8Array>): Promise<s
   return Buffer.concat(parts).toString('utf16le');
 }
 
-/** Yields the text in chunks that may end anywhere. The limits apply to each line. Throws like `readJsonText`. */
-export async function* readJsonLines(source: AsyncIterable<Uint8Array>): AsyncGenerator<string> {
-  let line = 1;
-  let measure = startMeasuring(line);
-  for await (const text of decodeStream(source)) {
-    for (const [at, part] of text.split('\n').entries()) {
-      if (at > 0) measure = startMeasuring((line += 1));
-      measure(part);
-    }
-    yield text;
-  }
-}
-
-/** The returned function takes the consecutive parts of one JSON text. */
-function startMeasuring(line?: number): (text: string) => void {
+/** The returned function takes the consecutive parts of one JSON text, and throws an `OversizedJson`. */
+export function startMeasuring(): (text: string) => void {
   const shape = new LineShape(shapeLimits);
   let size = 0;
   return (text) => {
     const bytes = Buffer.from(text);
     size += bytes.length;
     const excess = size > lineBytesMax ? `is larger than ${lineBytesMax / 1024 / 1024} MiB` : shape.add(bytes);
-    if (excess !== undefined) throw new OversizedJson(excess, line);
+    if (excess !== undefined) throw new OversizedJson(excess);
   };
 }

@@ -2,7 +2,7 @@
 import { markerName, parseName } from '../../../src/archive/names.ts';
 import { verify } from '../../../src/archive/read/verify.ts';
 import type { ContinuousBackup } from '../../../src/archive/write/continuous-backup.ts';
-import type { Random } from '../../../src/simulator/random.ts';
+import type { Random } from '../../tools/simulator/random.ts';
 import { dayMs } from '../fake-cluster.ts';
 import { ArchiveWorld, hourMs, type Machine } from './world.ts';
 

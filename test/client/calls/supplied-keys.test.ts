@@ -4,7 +4,7 @@ import { connect, FlotillaError, type SetOptions, type Store } from '../../../sr
 import { decodeCommand, encodeCommand } from '../../../src/core/kv/command.ts';
 import type { BatchItem } from '../../../src/core/kv/commands/batch.ts';
 import { idempotencyTable } from '../../../src/storage/system-tables/idempotency.ts';
-import { Random } from '../../../src/simulator/random.ts';
+import { Random } from '../../tools/simulator/random.ts';
 import { Partition } from '../../core/kv/partition.ts';
 import type { FakeNode } from '../../server/http/fake-node.ts';
 import { startFront } from '../../server/http/start-front.ts';

@@ -3,7 +3,7 @@ import { maxHeaderSize, request, type IncomingHttpHeaders } from 'node:http';
 import { Duplex } from 'node:stream';
 import { expect, it } from 'vitest';
 import { ResponseParser } from '../../../src/client/http/response-parser.ts';
-import type { Random } from '../../../src/simulator/random.ts';
+import type { Random } from '../../tools/simulator/random.ts';
 import { seededRandom } from '../../seed.ts';
 
 interface Read {

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { Entry, FlotillaError, ScanEntry, Store, Tx } from '../../../src/client/connect.ts';
 import { open } from '../../../src/embedded/open.ts';
-import type { Random } from '../../../src/simulator/random.ts';
+import type { Random } from '../../tools/simulator/random.ts';
 import { seededRandom } from '../../seed.ts';
 
 let store: Store;

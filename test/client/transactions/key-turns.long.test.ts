@@ -11,7 +11,7 @@ import { NestedCalls } from '../../../src/client/transactions/nested-calls.ts';
 import { runOptimistic, type OptimisticSource } from '../../../src/client/transactions/optimistic.ts';
 import type { CallOptions, Key, TransactionFunction, Tx, Updater } from '../../../src/client/options.ts';
 import { Update } from '../../../src/client/transactions/update.ts';
-import { Random } from '../../../src/simulator/random.ts';
+import { Random } from '../../tools/simulator/random.ts';
 
 beforeEach(() => {
   vi.useFakeTimers();

@@ -8,8 +8,8 @@ import { KeySpace } from '../../../src/client/keys/key-space.ts';
 import type { TransactionFunction, Tx } from '../../../src/client/options.ts';
 import { NestedCalls } from '../../../src/client/transactions/nested-calls.ts';
 import { runOptimistic, type OptimisticSource } from '../../../src/client/transactions/optimistic.ts';
-import { Random } from '../../../src/simulator/random.ts';
-import { SimScheduler } from '../../../src/simulator/world/scheduler.ts';
+import { Random } from '../../tools/simulator/random.ts';
+import { SimScheduler } from '../../tools/simulator/world/scheduler.ts';
 
 /** Vitest's fake clock searches all timers for the next one, which is slow with a thousand of them. */
 let clock: SimScheduler;

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, type Key, type Store, type Tx } from '../../../src/client/connect.ts';
 import { formatCursor } from '../../../src/client/keys/page.ts';
-import type { Random } from '../../../src/simulator/random.ts';
+import type { Random } from '../../tools/simulator/random.ts';
 import { startCluster, type TestCluster } from '../../start-cluster.ts';
 import { seededRandom } from '../../seed.ts';
 

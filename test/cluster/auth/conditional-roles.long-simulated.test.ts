@@ -2,7 +2,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { principalOf } from '../../../src/server/service/access.ts';
 import { isRefusal } from '../../../src/server/service/refusal.ts';
-import { Link } from '../../../src/simulator/world/network-link.ts';
+import { Link } from '../../tools/simulator/world/network-link.ts';
 import { failure } from '../routing/router-world.ts';
 import { AuthWorld } from './world.ts';
 

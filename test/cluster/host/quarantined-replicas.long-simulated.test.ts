@@ -6,7 +6,7 @@
 import { expect, test } from 'vitest';
 import { encodeCommand } from '../../../src/core/kv/command.ts';
 import { unconditional } from '../../../src/core/kv/types.ts';
-import { Random } from '../../../src/simulator/random.ts';
+import { Random } from '../../tools/simulator/random.ts';
 import { Clients } from '../../server/node/clients.ts';
 import { scrub, staleRead, startDamageable, turnBit } from '../../server/node/corrupt-replicas.ts';
 import { p1, Nodes } from '../../server/node/world.ts';

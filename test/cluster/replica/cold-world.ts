@@ -1,6 +1,6 @@
 /** Three replicas that prefetch. n1 leads, and `a` and `b` are stored with the value `old`. */
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
-import { smallCacheConfig } from '../../../src/simulator/memory-storage.ts';
+import { smallCacheConfig } from '../../tools/simulator/memory-storage.ts';
 import { ColdDisk } from '../../storage/cold-disk.ts';
 import { World, type Asked } from './world.ts';
 

@@ -8,7 +8,7 @@ import type { TransactionCommand } from '../../../src/core/kv/commands/transacti
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
 import { GroupValues } from '../../../src/storage/state/group-values.ts';
 import { activeMs, queuedKeysMax } from '../../../src/storage/state/prefetcher.ts';
-import { smallCacheConfig } from '../../../src/simulator/memory-storage.ts';
+import { smallCacheConfig } from '../../tools/simulator/memory-storage.ts';
 import { batch, del, get, increment, put, transaction } from '../../core/kv/partition.ts';
 import { ColdDisk } from '../../storage/cold-disk.ts';
 import { coldWorld, seen } from './cold-world.ts';

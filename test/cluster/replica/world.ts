@@ -24,7 +24,7 @@ import {
   type MemoryStorage,
   type MemoryStorageOptions,
   openMemoryStorage,
-} from '../../../src/simulator/memory-storage.ts';
+} from '../../tools/simulator/memory-storage.ts';
 import { serve } from '../../network/rpc/serve.ts';
 
 const partition = 1 as PartitionId;

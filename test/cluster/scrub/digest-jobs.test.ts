@@ -6,7 +6,7 @@ import type { Configuration, LogIndex, ReplicaId, Term } from '../../../src/core
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import type { StateReading } from '../../../src/core/ports/storage.ts';
 import type { Replica } from '../../../src/cluster/replica/replica.ts';
-import { openMemoryStorage, type MemoryStorage } from '../../../src/simulator/memory-storage.ts';
+import { openMemoryStorage, type MemoryStorage } from '../../tools/simulator/memory-storage.ts';
 import { VirtualClock } from '../virtual-clock.ts';
 import { append, entries, hardState, logWrite, p1, p2, put, settled, stateOf } from '../../storage/building.ts';
 import { serveNow } from '../../network/rpc/serve.ts';

@@ -6,7 +6,7 @@ import { describe, expect, test } from 'vitest';
 import { encodeCommand } from '../../../src/core/kv/command.ts';
 import type { Command } from '../../../src/core/kv/commands/table.ts';
 import { unconditional } from '../../../src/core/kv/types.ts';
-import { Random } from '../../../src/simulator/random.ts';
+import { Random } from '../../tools/simulator/random.ts';
 import { Clients } from '../../server/node/clients.ts';
 import { Nodes, p1, type NodesOptions } from '../../server/node/world.ts';
 

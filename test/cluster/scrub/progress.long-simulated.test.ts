@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import type { ScrubConfig } from '../../../src/config/config.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
-import { Random } from '../../../src/simulator/random.ts';
+import { Random } from '../../tools/simulator/random.ts';
 import { Clients } from '../../server/node/clients.ts';
 import { goodDisk } from '../../server/node/quality.ts';
 import { Nodes, p1 } from '../../server/node/world.ts';

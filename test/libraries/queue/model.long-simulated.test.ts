@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { performance } from 'node:perf_hooks';
 import { afterEach, expect, it, vi } from 'vitest';
-import { Random } from '../../../src/simulator/random.ts';
+import { Random } from '../../tools/simulator/random.ts';
 import { seed } from '../../seed.ts';
 import * as calls from './model/calls.ts';
 import { sleep } from './model/simulated-store.ts';

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { afterAll, afterEach, beforeAll, expect, test, vi } from 'vitest';
-import { Rig } from '../../../src/chaos/rig.ts';
+import { Rig } from '../../tools/chaos/rig.ts';
 import { connect, type Store } from '../../../src/client/connect.ts';
 import { startForFaults, type TestNode } from '../../start-cluster.ts';
 

@@ -1,6 +1,6 @@
 /** What `status`, `doctor`, `/readyz` and the metrics say through each real node while a link is broken. */
 import { afterAll, afterEach, beforeAll, expect, test, vi } from 'vitest';
-import { Rig } from '../../../src/chaos/rig.ts';
+import { Rig } from '../../tools/chaos/rig.ts';
 import { runInProcess } from '../../cli/in-process.ts';
 import { startForFaults, type TestNode } from '../../start-cluster.ts';
 

@@ -1,8 +1,8 @@
-/** A short `flotilla chaos` run injects faults into real nodes, one at a time, and detects a seeded bug. */
+/** A short `npm run chaos` run injects faults into real nodes, one at a time, and detects a seeded bug. */
 import { expect, onTestFinished, test } from 'vitest';
-import { faultKinds, type FaultKind } from '../../../src/chaos/faults.ts';
-import { Rig } from '../../../src/chaos/rig.ts';
-import { leadersTogether, run } from '../../../src/chaos/run.ts';
+import { faultKinds, type FaultKind } from '../../tools/chaos/faults.ts';
+import { Rig } from '../../tools/chaos/rig.ts';
+import { leadersTogether, run } from '../../tools/chaos/run.ts';
 import { seed } from '../../seed.ts';
 import { startForFaults, startTimeoutMs, type ClusterOptions } from '../../start-cluster.ts';
 import { answersBeforeFsync, programWith } from '../support/patched-program.ts';

@@ -5,10 +5,10 @@
 import { performance } from 'node:perf_hooks';
 import { setTimeout } from 'node:timers/promises';
 import { expect, test, vi } from 'vitest';
-import type { WriteOutcome } from '../../../src/chaos/versions.ts';
+import type { WriteOutcome } from '../../tools/chaos/versions.ts';
 import { startCluster, type TestCluster, type TestNode } from '../../start-cluster.ts';
 import { violations } from '../../chaos/violations.ts';
-import { startLoad, type Load } from '../../../src/chaos/load.ts';
+import { startLoad, type Load } from '../../tools/chaos/load.ts';
 import { BatchLoad } from '../support/batch-load.ts';
 import { isNodeStarting, pauseLoadUntilListening } from '../support/load-pause.ts';
 

@@ -5,7 +5,7 @@
 import { expect, test, vi } from 'vitest';
 import { startCluster, type TestCluster, type TestNode } from '../../start-cluster.ts';
 import { violations } from '../../chaos/violations.ts';
-import { startLoad, type Load } from '../../../src/chaos/load.ts';
+import { startLoad, type Load } from '../../tools/chaos/load.ts';
 import { steadyLeaders } from '../support/steady-settings.ts';
 
 const partitions = 6;

@@ -2,7 +2,7 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { leaderZoneFindings } from '../../../src/cli/doctor/leader-zones-check.ts';
 import { connect } from '../../../src/client/connect.ts';
-import { startLoad } from '../../../src/chaos/load.ts';
+import { startLoad } from '../../tools/chaos/load.ts';
 import { startInZones } from '../../start-cluster.ts';
 import { violations } from '../../chaos/violations.ts';
 

@@ -10,7 +10,7 @@ import { encodeHello, helloBytes } from '../../../src/network/transport/hello.ts
 import { FrameType, frameOverheadBytes, sealFrame } from '../../../src/network/transport/wire.ts';
 import { startCluster, type TestCluster, type TestNode } from '../../start-cluster.ts';
 import { violations } from '../../chaos/violations.ts';
-import { startLoad } from '../../../src/chaos/load.ts';
+import { startLoad } from '../../tools/chaos/load.ts';
 import { seededRandom } from '../../seed.ts';
 
 const random = seededRandom('garbage');

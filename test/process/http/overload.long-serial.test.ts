@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import type { Problem } from '../../../src/api/errors.ts';
-import { FaultyDisks } from '../../../src/chaos/disk.ts';
+import { FaultyDisks } from '../../tools/chaos/disk.ts';
 import { startCluster, type Response, type TestCluster, type TestNode } from '../../start-cluster.ts';
 import { RawConnection } from '../../server/http/http-client.ts';
 import { parseExposition, valueOf } from '../../server/metrics/exposition.ts';

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
-import { FaultyDisks } from '../../../src/chaos/disk.ts';
+import { FaultyDisks } from '../../tools/chaos/disk.ts';
 import type { Problem } from '../../../src/api/errors.ts';
 import { startCluster, type Response, type TestCluster } from '../../start-cluster.ts';
 

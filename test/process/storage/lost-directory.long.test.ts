@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../../src/client/connect.ts';
-import { FaultyDisks } from '../../../src/chaos/disk.ts';
+import { FaultyDisks } from '../../tools/chaos/disk.ts';
 import { startCluster, type TestCluster, type TestNode } from '../../start-cluster.ts';
 import { runNode } from '../../embedded/application.ts';
 

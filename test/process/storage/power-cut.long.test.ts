@@ -7,11 +7,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest';
-import { FaultyDisks } from '../../../src/chaos/disk.ts';
-import type { History } from '../../../src/chaos/versions.ts';
+import { FaultyDisks } from '../../tools/chaos/disk.ts';
+import type { History } from '../../tools/chaos/versions.ts';
 import { startCluster, type TestCluster } from '../../start-cluster.ts';
 import { violations } from '../../chaos/violations.ts';
-import { startLoad, type Load } from '../../../src/chaos/load.ts';
+import { startLoad, type Load } from '../../tools/chaos/load.ts';
 import { logStores } from '../../storage/directories.ts';
 import { answersBeforeFsync, programWith } from '../support/patched-program.ts';
 

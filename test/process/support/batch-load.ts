@@ -3,7 +3,7 @@
  * fraction of a request of its own, so a slow machine sustains this rate too.
  */
 import { performance } from 'node:perf_hooks';
-import type { Read, Write, WriteOutcome } from '../../../src/chaos/versions.ts';
+import type { Read, Write, WriteOutcome } from '../../tools/chaos/versions.ts';
 import type { TestCluster } from '../../../src/testing/cluster.ts';
 import { isNodeStarting } from './load-pause.ts';
 

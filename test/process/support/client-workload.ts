@@ -12,9 +12,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'vitest';
 import { parseSessionKey } from '../../../src/api/session-keys.ts';
 import type { BatchOperation, BatchOptions, BatchResult, FlotillaError, Store } from '../../../src/client/connect.ts';
-import { checkHistory } from '../../../src/history/check.ts';
-import { describeViolation } from '../../../src/history/describe.ts';
-import type { Operation } from '../../../src/history/types.ts';
+import { checkHistory } from '../../tools/history/check.ts';
+import { describeViolation } from '../../tools/history/describe.ts';
+import type { Operation } from '../../tools/history/types.ts';
 import { seededRandom } from '../../seed.ts';
 import { loadResumed } from './load-pause.ts';
 

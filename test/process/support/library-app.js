@@ -9,7 +9,7 @@ import { connect, FlotillaError } from 'flotilla';
 import { collection } from 'flotilla/collections';
 import { queue } from 'flotilla/queue';
 import { z } from 'zod';
-import { Random } from '../../../dist/simulator/random.js';
+import { Random } from '../../tools/simulator/random.ts';
 
 const [servers, role, seed] = process.argv.slice(2);
 const random = new Random(Number(seed));

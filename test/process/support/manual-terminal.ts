@@ -65,7 +65,8 @@ export class ManualTerminal {
     const steps = blocks(markdown, 'console').flatMap((block) => block.split(/^\$ /m).slice(1));
     for (const step of steps) {
       const [command = '', ...output] = (await this.#withRealPorts(step)).trimEnd().split(/\n(?! {4})/);
-      const check = () => this.#check(command.replace('npx flotilla', 'flotilla'), output);
+      const local = command.replace('npx flotilla', 'flotilla').replace('npm run', `npm --prefix '${root}' run`);
+      const check = () => this.#check(local, output);
       await (eventuallyConsistent.test(command) ? vi.waitFor(check, { ...patience, interval: 500 }) : check());
     }
     const program = blocks(markdown, 'js');

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, type TestContext } from 'vitest';
 import type { Store } from '../../../src/client/connect.ts';
-import { FaultyDisks } from '../../../src/chaos/disk.ts';
+import { FaultyDisks } from '../../tools/chaos/disk.ts';
 
 export const MiB = 2 ** 20;
 

@@ -4,10 +4,10 @@
  * process needs its own NAME, because its ids depend on it.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { load, workingTree } from './builds.js';
+import { Random } from '../../tools/simulator/random.ts';
+import { load } from './builds.js';
 
 const [build, servers, seed, name] = process.argv.slice(2);
-const { Random } = await load(workingTree, 'simulator/random.js');
 const random = new Random(Number(seed), name);
 const { connect, FlotillaError } = await load(build, 'client/connect.js');
 const { queue } = await load(build, 'libraries/queue/queue.js');

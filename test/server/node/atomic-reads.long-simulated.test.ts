@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { encodeCommand } from '../../../src/core/kv/command.ts';
 import type { Comparison } from '../../../src/core/kv/commands/transaction.ts';
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
-import { clientContext } from '../../../src/simulator/workload/context.ts';
+import { clientContext } from '../../tools/simulator/workload/context.ts';
 import { del, get, put, touch } from '../../core/kv/partition.ts';
 import { keyIn, started, write } from './backup-world.ts';
 import {

@@ -6,9 +6,9 @@ import type { PutOperation } from '../../../src/core/kv/commands/put.ts';
 import { keyHash } from '../../../src/core/kv/key-hash.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import { isRefusal } from '../../../src/server/service/refusal.ts';
-import { findDifference } from '../../../src/simulator/checkers/increment-check.ts';
-import { readBackupAt } from '../../../src/simulator/workload/backups.ts';
-import { readCut, type CutContents } from '../../../src/simulator/workload/increments.ts';
+import { findDifference } from '../../tools/simulator/checkers/increment-check.ts';
+import { readBackupAt } from '../../tools/simulator/workload/backups.ts';
+import { readCut, type CutContents } from '../../tools/simulator/workload/increments.ts';
 import { put } from '../../core/kv/partition.ts';
 import { Nodes, type NodesOptions } from './world.ts';
 

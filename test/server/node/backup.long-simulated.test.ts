@@ -6,8 +6,8 @@ import { anonymous } from '../../../src/server/service/access.ts';
 import type { RunningBackup } from '../../../src/server/service/backup/running-backup.ts';
 import { cutExpiryMs } from '../../../src/server/service/backup/source.ts';
 import { isRefusal } from '../../../src/server/service/refusal.ts';
-import { findGap } from '../../../src/simulator/checkers/backup-check.ts';
-import { clientContext } from '../../../src/simulator/workload/context.ts';
+import { findGap } from '../../tools/simulator/checkers/backup-check.ts';
+import { clientContext } from '../../tools/simulator/workload/context.ts';
 import { put } from '../../core/kv/partition.ts';
 import {
   keyIn,

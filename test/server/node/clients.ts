@@ -1,8 +1,8 @@
 /** Clients of a simulated cluster that keep writing new keys, and record which writes were acknowledged. */
 import { encodeCommand } from '../../../src/core/kv/command.ts';
 import { unconditional } from '../../../src/core/kv/types.ts';
-import type { Random } from '../../../src/simulator/random.ts';
-import type { SimNode } from '../../../src/simulator/world/sim-node.ts';
+import type { Random } from '../../tools/simulator/random.ts';
+import type { SimNode } from '../../tools/simulator/world/sim-node.ts';
 import type { Nodes } from './world.ts';
 
 const clients = 3;

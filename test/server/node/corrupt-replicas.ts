@@ -1,5 +1,5 @@
 /** Three nodes, some with corrupt records in their tables. */
-import { Random } from '../../../src/simulator/random.ts';
+import { Random } from '../../tools/simulator/random.ts';
 import { Clients } from './clients.ts';
 import { Nodes } from './world.ts';
 

@@ -5,7 +5,7 @@ import { prefixEnd } from '../../../src/base/bytes.ts';
 import type { Operation } from '../../../src/core/kv/commands/operation.ts';
 import { RequestMemory } from '../../../src/server/service/memory-budget.ts';
 import type { CountOutcome } from '../../../src/server/service/scan/count.ts';
-import { clientContext } from '../../../src/simulator/workload/context.ts';
+import { clientContext } from '../../tools/simulator/workload/context.ts';
 import { del, put } from '../../core/kv/partition.ts';
 import { numbered as numberedKeys, SplitWorld } from './split-world.ts';
 import { Client, increments } from './transaction-world.ts';

@@ -1,8 +1,8 @@
 /** Waits that grow with the distance between nodes, with default settings and in virtual time. */
 import { describe, expect, test, vi } from 'vitest';
 import { OldRows } from '../../../src/cluster/split/old-rows.ts';
-import { readBackupAt } from '../../../src/simulator/workload/backups.ts';
-import { sleep } from '../../../src/simulator/workload/client.ts';
+import { readBackupAt } from '../../tools/simulator/workload/backups.ts';
+import { sleep } from '../../tools/simulator/workload/client.ts';
 import { AuthWorld } from '../../cluster/auth/world.ts';
 import { increment, put } from '../../core/kv/partition.ts';
 import { keyIn, twoLeaders, untilAsked } from './backup-world.ts';

@@ -5,8 +5,8 @@ import { encodeCommand } from '../../../src/core/kv/command.ts';
 import { unconditional } from '../../../src/core/kv/types.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import type { Admin } from '../../../src/server/service/admin.ts';
-import { Random } from '../../../src/simulator/random.ts';
-import { putBytes } from '../../../src/simulator/workload/client.ts';
+import { Random } from '../../tools/simulator/random.ts';
+import { putBytes } from '../../tools/simulator/workload/client.ts';
 import { Clients } from './clients.ts';
 import { Nodes, type NodesOptions } from './world.ts';
 

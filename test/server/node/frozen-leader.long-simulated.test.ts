@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import type { KvService } from '../../../src/server/service/kv-service.ts';
 import { formatLeaseId, type LeaseId } from '../../../src/server/service/leases/leases.ts';
 import { RequestMemory } from '../../../src/server/service/memory-budget.ts';
-import { prefixQuery } from '../../../src/simulator/workload/client.ts';
+import { prefixQuery } from '../../tools/simulator/workload/client.ts';
 import { put } from '../../core/kv/partition.ts';
 import { context, getOf, scanPage } from '../service/trips/calls.ts';
 import { started, write } from './backup-world.ts';

@@ -4,7 +4,7 @@ import { sessionId, sessionKey } from '../../../src/api/session-keys.ts';
 import type { DeleteOperation } from '../../../src/core/kv/commands/delete.ts';
 import type { PutOperation } from '../../../src/core/kv/commands/put.ts';
 import { RequestMemory } from '../../../src/server/service/memory-budget.ts';
-import { Random } from '../../../src/simulator/random.ts';
+import { Random } from '../../tools/simulator/random.ts';
 import { del, match, put } from '../../core/kv/partition.ts';
 import { asToken, search, text, wallMs } from './key-changes-world.ts';
 import { context, numbered, SplitWorld } from './split-world.ts';

@@ -6,7 +6,7 @@ import { encodeCommand } from '../../../src/core/kv/command.ts';
 import type { Operation } from '../../../src/core/kv/commands/operation.ts';
 import type { TransactionCommand } from '../../../src/core/kv/commands/transaction.ts';
 import { dedupFor } from '../../../src/server/service/idempotency.ts';
-import { clientContext } from '../../../src/simulator/workload/context.ts';
+import { clientContext } from '../../tools/simulator/workload/context.ts';
 import { StagingArea } from '../../../src/storage/snapshot/staging-area.ts';
 import { get, increment, put } from '../../core/kv/partition.ts';
 import { Nodes, p1 } from './world.ts';

@@ -3,9 +3,9 @@ import { expect, test } from 'vitest';
 import type { ClusterChange } from '../../../src/cluster/admin/change-types.ts';
 import type { Config } from '../../../src/config/config.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
-import { findImbalance } from '../../../src/simulator/checkers/balance-check.ts';
-import { Random } from '../../../src/simulator/random.ts';
-import { distanceMs, labelsOf, noZones } from '../../../src/simulator/zones.ts';
+import { findImbalance } from '../../tools/simulator/checkers/balance-check.ts';
+import { Random } from '../../tools/simulator/random.ts';
+import { distanceMs, labelsOf, noZones } from '../../tools/simulator/zones.ts';
 import { Clients } from './clients.ts';
 import { Nodes, type NodesOptions } from './world.ts';
 

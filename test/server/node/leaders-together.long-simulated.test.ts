@@ -1,6 +1,6 @@
 /** Whole nodes with `placement.leaders: "together"`. Each election raises a term, so the terms count the transfers. */
 import { expect, test } from 'vitest';
-import { Random } from '../../../src/simulator/random.ts';
+import { Random } from '../../tools/simulator/random.ts';
 import { Clients } from './clients.ts';
 import { Nodes } from './world.ts';
 

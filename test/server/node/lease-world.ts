@@ -7,7 +7,7 @@ import { allowAll } from '../../../src/server/service/access.ts';
 import type { KvBackend } from '../../../src/server/service/backend.ts';
 import { KvService, type KeyOutcome } from '../../../src/server/service/kv-service.ts';
 import { RequestMemory } from '../../../src/server/service/memory-budget.ts';
-import { clientContext } from '../../../src/simulator/workload/context.ts';
+import { clientContext } from '../../tools/simulator/workload/context.ts';
 import { put } from '../../core/kv/partition.ts';
 import { Nodes, p1 } from './world.ts';
 

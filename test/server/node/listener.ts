@@ -3,7 +3,7 @@ import { parseCursor, type WatchTarget } from '../../../src/server/service/watch
 import type { WatchOutcome } from '../../../src/server/service/watch/hub.ts';
 import type { WatchSink } from '../../../src/server/service/watch/watcher.ts';
 import type { Nodes } from './world.ts';
-import { clientContext } from '../../../src/simulator/workload/context.ts';
+import { clientContext } from '../../tools/simulator/workload/context.ts';
 
 const all: WatchTarget = { type: 'prefix', bytes: Buffer.alloc(0) };
 

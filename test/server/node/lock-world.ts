@@ -3,7 +3,7 @@ import type { ServicePorts } from '../../../src/server/service/backend.ts';
 import type { KvService } from '../../../src/server/service/kv-service.ts';
 import { formatLeaseId, type Lease, type LeaseId } from '../../../src/server/service/leases/leases.ts';
 import type { AcquireRequest } from '../../../src/server/service/locks/locks.ts';
-import { clientContext } from '../../../src/simulator/workload/context.ts';
+import { clientContext } from '../../tools/simulator/workload/context.ts';
 import { Nodes, type NodesOptions } from './world.ts';
 
 export const context = clientContext(3000);

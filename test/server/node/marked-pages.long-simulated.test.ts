@@ -5,8 +5,8 @@ import { formatPageCursor, resumeScan } from '../../../src/server/service/scan/c
 import type { DeliveredPage } from '../../../src/server/service/scan/page.ts';
 import { parseMark } from '../../../src/server/service/scan/mark.ts';
 import type { ScanQuery } from '../../../src/server/service/scan/merge.ts';
-import { prefixQuery } from '../../../src/simulator/workload/client.ts';
-import { clientContext } from '../../../src/simulator/workload/context.ts';
+import { prefixQuery } from '../../tools/simulator/workload/client.ts';
+import { clientContext } from '../../tools/simulator/workload/context.ts';
 import { del, put } from '../../core/kv/partition.ts';
 import { commit, fill, marked, scan, startPage, unshareReads, type PageOptions } from './range-world.ts';
 import { Client, start } from './transaction-world.ts';

@@ -1,7 +1,7 @@
 /** Idle groups quiesce although a member is disconnected, and wake when that matters again. */
 import { expect, test } from 'vitest';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
-import { Random } from '../../../src/simulator/random.ts';
+import { Random } from '../../tools/simulator/random.ts';
 import { Clients } from './clients.ts';
 import { Nodes } from './world.ts';
 

@@ -5,7 +5,7 @@
 import { describe, expect, test } from 'vitest';
 import type { MoveStep } from '../../../src/cluster/admin/change-types.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
-import type { SimNode } from '../../../src/simulator/world/sim-node.ts';
+import type { SimNode } from '../../tools/simulator/world/sim-node.ts';
 import {
   rejoin,
   arrival,

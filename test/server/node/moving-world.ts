@@ -9,9 +9,9 @@ import type { GroupView } from '../../../src/cluster/admin/group-members.ts';
 import type { ClusterChange, MoveStep } from '../../../src/cluster/admin/change-types.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import type { Replica } from '../../../src/cluster/replica/replica.ts';
-import { findUnsettled } from '../../../src/simulator/checkers/settled-check.ts';
-import { Random } from '../../../src/simulator/random.ts';
-import type { SimNode } from '../../../src/simulator/world/sim-node.ts';
+import { findUnsettled } from '../../tools/simulator/checkers/settled-check.ts';
+import { Random } from '../../tools/simulator/random.ts';
+import type { SimNode } from '../../tools/simulator/world/sim-node.ts';
 import { Clients } from './clients.ts';
 import { Nodes, p1 } from './world.ts';
 

@@ -1,6 +1,6 @@
 /** Fault-free network and disk settings for small simulated worlds. */
-import type { DiskFaults } from '../../../src/simulator/world/disk.ts';
-import type { LinkQuality } from '../../../src/simulator/world/network.ts';
+import type { DiskFaults } from '../../tools/simulator/world/disk.ts';
+import type { LinkQuality } from '../../tools/simulator/world/network.ts';
 
 export const quality: LinkQuality = {
   delayMsMin: 0.1,

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { sessionId, sessionKey } from '../../../src/api/session-keys.ts';
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
 import { formatMark, parseMark, type ScanMark } from '../../../src/server/service/scan/mark.ts';
-import { clientContext } from '../../../src/simulator/workload/context.ts';
+import { clientContext } from '../../tools/simulator/workload/context.ts';
 import { del, get, put, touch } from '../../core/kv/partition.ts';
 import { lead, n } from './backup-world.ts';
 import {

@@ -11,7 +11,7 @@ import { KvService } from '../../../src/server/service/kv-service.ts';
 import { RequestMemory } from '../../../src/server/service/memory-budget.ts';
 import type { ScanQuery } from '../../../src/server/service/scan/merge.ts';
 import type { TransactionOutcome } from '../../../src/server/service/transactions/transactions.ts';
-import { clientContext } from '../../../src/simulator/workload/context.ts';
+import { clientContext } from '../../tools/simulator/workload/context.ts';
 import { del, get, put } from '../../core/kv/partition.ts';
 import { keyIn, n, started, twoLeaders, write } from './backup-world.ts';
 import { Client } from './transaction-world.ts';

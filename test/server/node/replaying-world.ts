@@ -1,7 +1,7 @@
 /** A node returns after an outage and catches up slowly, while a client reads through it. */
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import type { NodeTransport } from '../../../src/server/node/parts.ts';
-import { Random } from '../../../src/simulator/random.ts';
+import { Random } from '../../tools/simulator/random.ts';
 import { Clients } from './clients.ts';
 import { Nodes, p1, type NodesOptions } from './world.ts';
 

@@ -1,6 +1,6 @@
 /** The state that a node reports for a replica that is receiving a snapshot. */
 import { expect, test } from 'vitest';
-import { Random } from '../../../src/simulator/random.ts';
+import { Random } from '../../tools/simulator/random.ts';
 import { Clients } from './clients.ts';
 import { fill } from './range-world.ts';
 import { Client } from './transaction-world.ts';

@@ -3,8 +3,8 @@ import { expect, test } from 'vitest';
 import type { ClusterChangeOutcome } from '../../../src/cluster/admin/change-types.ts';
 import { metadataPartition } from '../../../src/cluster/map/records.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
-import { findUnsettled, membersOf } from '../../../src/simulator/checkers/settled-check.ts';
-import { Random } from '../../../src/simulator/random.ts';
+import { findUnsettled, membersOf } from '../../tools/simulator/checkers/settled-check.ts';
+import { Random } from '../../tools/simulator/random.ts';
 import { Clients } from './clients.ts';
 import { Nodes, p1 } from './world.ts';
 

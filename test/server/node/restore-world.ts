@@ -7,7 +7,7 @@ import type { KeyOutcome } from '../../../src/server/service/kv-service.ts';
 import { isRefusal, refusal, type Refusal } from '../../../src/server/service/refusal.ts';
 import type { Restored } from '../../../src/server/service/restore/restore-service.ts';
 import type { Services } from '../../../src/server/service/services.ts';
-import { clientContext } from '../../../src/simulator/workload/context.ts';
+import { clientContext } from '../../tools/simulator/workload/context.ts';
 import { Nodes, type NodesOptions } from './world.ts';
 
 export const sourceGeneration = 3;

@@ -7,9 +7,9 @@ import { RequestMemory } from '../../../src/server/service/memory-budget.ts';
 import { formatPageCursor, resumeScan } from '../../../src/server/service/scan/cursor.ts';
 import type { PageOutcome } from '../../../src/server/service/scan/page.ts';
 import type { ScanQuery } from '../../../src/server/service/scan/merge.ts';
-import { clientContext } from '../../../src/simulator/workload/context.ts';
+import { clientContext } from '../../tools/simulator/workload/context.ts';
 import { put } from '../../core/kv/partition.ts';
-import { poolThreads } from '../../../src/simulator/world/machine/processor.ts';
+import { poolThreads } from '../../tools/simulator/world/machine/processor.ts';
 import { Nodes, type NodesOptions } from './world.ts';
 
 async function start(settings: NodesOptions['settings'] = {}) {

@@ -1,7 +1,7 @@
 /** A split ends on slow disks, and beside a replica that stays away. */
 import { expect, test } from 'vitest';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
-import { sleep } from '../../../src/simulator/workload/client.ts';
+import { sleep } from '../../tools/simulator/workload/client.ts';
 import { put } from '../../core/kv/partition.ts';
 import { goodDisk } from './quality.ts';
 import { moves, numbered, SplitWorld } from './split-world.ts';

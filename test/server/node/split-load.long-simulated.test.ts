@@ -1,8 +1,8 @@
 /** A split ends while small commands add much to its copy. Small frames let small values fill its loads. */
 import { expect, test } from 'vitest';
 import { RequestMemory } from '../../../src/server/service/memory-budget.ts';
-import { sleep } from '../../../src/simulator/workload/client.ts';
-import { heavyFrameBytes } from '../../../src/simulator/workload/heavy-writers.ts';
+import { sleep } from '../../tools/simulator/workload/client.ts';
+import { heavyFrameBytes } from '../../tools/simulator/workload/heavy-writers.ts';
 import { put, touch } from '../../core/kv/partition.ts';
 import { goodDisk } from './quality.ts';
 import { context, numbered, SplitWorld } from './split-world.ts';

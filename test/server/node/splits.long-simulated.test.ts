@@ -8,8 +8,8 @@ import type { PrefixDeleteRequest } from '../../../src/server/service/prefix-del
 import { formatPageCursor, resumeScan } from '../../../src/server/service/scan/cursor.ts';
 import type { ScanEvent } from '../../../src/server/service/scan/delivery.ts';
 import type { ScanQuery } from '../../../src/server/service/scan/merge.ts';
-import { prefixQuery } from '../../../src/simulator/workload/client.ts';
-import { clientContext } from '../../../src/simulator/workload/context.ts';
+import { prefixQuery } from '../../tools/simulator/workload/client.ts';
+import { clientContext } from '../../tools/simulator/workload/context.ts';
 import { put } from '../../core/kv/partition.ts';
 import { keyThat } from '../../core/kv/split-partition.ts';
 import { startBackup } from './backup-world.ts';

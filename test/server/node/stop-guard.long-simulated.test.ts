@@ -4,7 +4,7 @@ import { stopReservationMs } from '../../../src/api/limits.ts';
 import { StopGuard } from '../../../src/cluster/admin/stop-guard.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import type { Admin } from '../../../src/server/service/admin.ts';
-import { Random } from '../../../src/simulator/random.ts';
+import { Random } from '../../tools/simulator/random.ts';
 import { Clients } from './clients.ts';
 import { Nodes, type NodesOptions } from './world.ts';
 

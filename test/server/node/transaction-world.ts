@@ -8,8 +8,8 @@ import { allowAll } from '../../../src/server/service/access.ts';
 import type { KvBackend } from '../../../src/server/service/backend.ts';
 import { KvService, type KeyOutcome } from '../../../src/server/service/kv-service.ts';
 import { linearizable } from '../../../src/server/service/stale-reads.ts';
-import { clientContext } from '../../../src/simulator/workload/context.ts';
-import type { SimNode } from '../../../src/simulator/world/sim-node.ts';
+import { clientContext } from '../../tools/simulator/workload/context.ts';
+import type { SimNode } from '../../tools/simulator/world/sim-node.ts';
 import { increment } from '../../core/kv/partition.ts';
 import { Nodes, type NodesOptions } from './world.ts';
 

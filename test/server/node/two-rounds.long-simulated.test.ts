@@ -4,7 +4,7 @@ import { sessionId, sessionKey } from '../../../src/api/session-keys.ts';
 import type { KvOutcome } from '../../../src/cluster/routing/requests.ts';
 import { formatTransactionId } from '../../../src/core/kv/intents.ts';
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
-import { clientContext } from '../../../src/simulator/workload/context.ts';
+import { clientContext } from '../../tools/simulator/workload/context.ts';
 import { get, increment, named, put } from '../../core/kv/partition.ts';
 import { lead, lettersOf, n, startBackup } from './backup-world.ts';
 import { commit, scan } from './range-world.ts';

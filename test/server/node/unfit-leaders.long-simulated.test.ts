@@ -3,8 +3,8 @@ import { expect, test } from 'vitest';
 import { penaltyMsMax, penaltyMsMin } from '../../../src/cluster/fitness/leader-penalties.ts';
 import type { Config } from '../../../src/config/config.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
-import { Random } from '../../../src/simulator/random.ts';
-import { putBytes } from '../../../src/simulator/workload/client.ts';
+import { Random } from '../../tools/simulator/random.ts';
+import { putBytes } from '../../tools/simulator/workload/client.ts';
 import { Clients } from './clients.ts';
 import { Nodes, p1 } from './world.ts';
 

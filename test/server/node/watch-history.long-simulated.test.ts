@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { encodeCommand } from '../../../src/core/kv/command.ts';
 import { unconditional } from '../../../src/core/kv/types.ts';
-import { Random } from '../../../src/simulator/random.ts';
+import { Random } from '../../tools/simulator/random.ts';
 import { Clients } from './clients.ts';
 import { Listener } from './listener.ts';
 import { Nodes } from './world.ts';

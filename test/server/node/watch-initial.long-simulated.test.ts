@@ -6,8 +6,8 @@ import { unconditional } from '../../../src/core/kv/types.ts';
 import { RequestMemory } from '../../../src/server/service/memory-budget.ts';
 import { parseCursor, type WatchCursor, type WatchTarget } from '../../../src/server/service/watch/cursor.ts';
 import type { WatchSink } from '../../../src/server/service/watch/watcher.ts';
-import { Random } from '../../../src/simulator/random.ts';
-import { clientContext } from '../../../src/simulator/workload/context.ts';
+import { Random } from '../../tools/simulator/random.ts';
+import { clientContext } from '../../tools/simulator/workload/context.ts';
 import { Listener } from './listener.ts';
 import { Nodes } from './world.ts';
 

@@ -1,6 +1,6 @@
 /** How soon watchers and lock waiters learn of a commit, and what that costs, on virtual time. */
 import { expect, test } from 'vitest';
-import { clientContext } from '../../../src/simulator/workload/context.ts';
+import { clientContext } from '../../tools/simulator/workload/context.ts';
 import { put } from '../../core/kv/partition.ts';
 import { started, write } from './backup-world.ts';
 import { Listener, listen } from './listener.ts';

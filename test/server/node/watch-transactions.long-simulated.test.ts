@@ -8,7 +8,7 @@ import { allowAll } from '../../../src/server/service/access.ts';
 import type { KvBackend, ServicePorts } from '../../../src/server/service/backend.ts';
 import { KvService } from '../../../src/server/service/kv-service.ts';
 import { contenderKey } from '../../../src/server/service/locks/names.ts';
-import { clientContext } from '../../../src/simulator/workload/context.ts';
+import { clientContext } from '../../tools/simulator/workload/context.ts';
 import { put } from '../../core/kv/partition.ts';
 import { Listener } from './listener.ts';
 import { Nodes } from './world.ts';

@@ -8,7 +8,7 @@ import { encodeCommand } from '../../../src/core/kv/command.ts';
 import type { Command } from '../../../src/core/kv/commands/table.ts';
 import { unconditional, type Conditions } from '../../../src/core/kv/types.ts';
 import { formatCursor, nameOf, parseCursor, type WatchCursor } from '../../../src/server/service/watch/cursor.ts';
-import { Random } from '../../../src/simulator/random.ts';
+import { Random } from '../../tools/simulator/random.ts';
 import { Clients } from './clients.ts';
 import { Listener } from './listener.ts';
 import { Nodes } from './world.ts';

@@ -5,18 +5,18 @@ import type { TransferOutcome } from '../../../src/cluster/admin/transfer-types.
 import type { KvOutcome } from '../../../src/cluster/routing/requests.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import type { Replica } from '../../../src/cluster/replica/replica.ts';
-import { DigestChecker } from '../../../src/simulator/checkers/digest-checker.ts';
-import { SimDisk } from '../../../src/simulator/world/disk.ts';
-import { Network } from '../../../src/simulator/world/network.ts';
-import { Random } from '../../../src/simulator/random.ts';
-import { RaftChecker } from '../../../src/simulator/checkers/raft-checker.ts';
-import { SimScheduler } from '../../../src/simulator/world/scheduler.ts';
-import { SimNode } from '../../../src/simulator/world/sim-node.ts';
-import { SplitChecker } from '../../../src/simulator/checkers/split-checker.ts';
-import { WatchChecker } from '../../../src/simulator/checkers/watch-checker.ts';
-import { SimTrace } from '../../../src/simulator/trace.ts';
-import { SocketNetwork } from '../../../src/simulator/world/sockets/socket-network.ts';
-import type { World } from '../../../src/simulator/world/world.ts';
+import { DigestChecker } from '../../tools/simulator/checkers/digest-checker.ts';
+import { SimDisk } from '../../tools/simulator/world/disk.ts';
+import { Network } from '../../tools/simulator/world/network.ts';
+import { Random } from '../../tools/simulator/random.ts';
+import { RaftChecker } from '../../tools/simulator/checkers/raft-checker.ts';
+import { SimScheduler } from '../../tools/simulator/world/scheduler.ts';
+import { SimNode } from '../../tools/simulator/world/sim-node.ts';
+import { SplitChecker } from '../../tools/simulator/checkers/split-checker.ts';
+import { WatchChecker } from '../../tools/simulator/checkers/watch-checker.ts';
+import { SimTrace } from '../../tools/simulator/trace.ts';
+import { SocketNetwork } from '../../tools/simulator/world/sockets/socket-network.ts';
+import type { World } from '../../tools/simulator/world/world.ts';
 import { goodDisk, hungDisk, quality, slowDisk } from './quality.ts';
 
 /** The first partition, and by default the only one. */

@@ -4,7 +4,7 @@ import type { ReplicaOutcome } from '../../../src/cluster/replica/outcomes.ts';
 import { encodeConfiguration } from '../../../src/core/raft/configuration.ts';
 import { EntryKind, type LogIndex, type ReplicaId, type Term } from '../../../src/core/raft/types.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
-import { openMemoryStorage } from '../../../src/simulator/memory-storage.ts';
+import { openMemoryStorage } from '../../tools/simulator/memory-storage.ts';
 import { World } from '../../cluster/replica/world.ts';
 import { members } from './surveys.ts';
 

@@ -5,7 +5,7 @@ import type { KvOutcome } from '../../../src/cluster/routing/requests.ts';
 import type { TransactionCommand } from '../../../src/core/kv/commands/transaction.ts';
 import type { RequestContext } from '../../../src/server/service/context.ts';
 import { withBoundedSession } from '../../../src/server/service/sessions.ts';
-import { clientContext } from '../../../src/simulator/workload/context.ts';
+import { clientContext } from '../../tools/simulator/workload/context.ts';
 import { increment } from '../../core/kv/partition.ts';
 import { keyThat } from '../../core/kv/split-partition.ts';
 import { done, p1, p2, scriptedPorts, unknown } from './scripted-ports.ts';

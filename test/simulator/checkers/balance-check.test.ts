@@ -6,7 +6,7 @@ import {
   leadersApart,
   replicaImbalance,
   type GroupLayout,
-} from '../../../src/simulator/checkers/balance-check.ts';
+} from '../../tools/simulator/checkers/balance-check.ts';
 
 /** One letter per node, the leader first. The first group is the metadata group. */
 function groups(...layouts: readonly string[]): GroupLayout[] {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { BatchChecker } from '../../../src/simulator/checkers/batch-checker.ts';
+import { BatchChecker } from '../../tools/simulator/checkers/batch-checker.ts';
 
 const version = (revision: number) => ({ revision, generation: 1, expiresAt: 0 });
 const wrote = (revision: number) => ({ type: 'put', created: false, ...version(revision) }) as const;

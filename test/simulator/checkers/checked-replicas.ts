@@ -1,8 +1,8 @@
 /** Real replicas on memory storage, driven at random and observed by the Raft checker. */
 import { defaults } from '../../../src/config/config.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
-import { RaftChecker, type ReplicaKey } from '../../../src/simulator/checkers/raft-checker.ts';
-import { type MemoryStorage, openMemoryStorage } from '../../../src/simulator/memory-storage.ts';
+import { RaftChecker, type ReplicaKey } from '../../tools/simulator/checkers/raft-checker.ts';
+import { type MemoryStorage, openMemoryStorage } from '../../tools/simulator/memory-storage.ts';
 import { type Sent, World } from '../../cluster/replica/world.ts';
 import { partition } from './raft-script.ts';
 

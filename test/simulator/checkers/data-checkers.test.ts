@@ -1,11 +1,11 @@
 /** Checks beyond single-key histories: multi-key commands are atomic, and log time follows true time. */
 import { describe, expect, test } from 'vitest';
-import type { Operation } from '../../../src/history/types.ts';
+import type { Operation } from '../../tools/history/types.ts';
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
-import type { PartOutcome } from '../../../src/simulator/workload/responses.ts';
-import { LogClockChecker } from '../../../src/simulator/checkers/log-clock-checker.ts';
-import type { ClientRequest } from '../../../src/simulator/workload/requests.ts';
-import { TransactionChecker } from '../../../src/simulator/checkers/transaction-checker.ts';
+import type { PartOutcome } from '../../tools/simulator/workload/responses.ts';
+import { LogClockChecker } from '../../tools/simulator/checkers/log-clock-checker.ts';
+import type { ClientRequest } from '../../tools/simulator/workload/requests.ts';
+import { TransactionChecker } from '../../tools/simulator/checkers/transaction-checker.ts';
 
 const p1 = 1 as PartitionId;
 

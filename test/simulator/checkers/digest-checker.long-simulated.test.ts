@@ -2,8 +2,8 @@
 import { expect, test } from 'vitest';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import type { StateDigest } from '../../../src/core/ports/storage.ts';
-import { DigestChecker } from '../../../src/simulator/checkers/digest-checker.ts';
-import { simulate } from '../../../src/simulator/simulation.ts';
+import { DigestChecker } from '../../tools/simulator/checkers/digest-checker.ts';
+import { simulate } from '../../tools/simulator/simulation.ts';
 import { basic } from '../kept-seeds.ts';
 
 const [n1, n2, n3] = ['n1', 'n2', 'n3'] as NodeId[] as [NodeId, NodeId, NodeId];

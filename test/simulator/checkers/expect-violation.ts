@@ -1,6 +1,6 @@
 /** Assertions about the violations that a checker reports. */
 import { expect } from 'vitest';
-import { Violation } from '../../../src/simulator/violation.ts';
+import { Violation } from '../../tools/simulator/violation.ts';
 import { partition } from './raft-script.ts';
 
 /** The rule and message of the Violation that `act` throws. */

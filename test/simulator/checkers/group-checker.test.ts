@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { GroupChecker, type GroupPut, type GroupRead } from '../../../src/simulator/checkers/group-checker.ts';
+import { GroupChecker, type GroupPut, type GroupRead } from '../../tools/simulator/checkers/group-checker.ts';
 
 const old = { value: 'old', revision: 1, hasTtl: false };
 const fresh = { value: 'new', revision: 2, hasTtl: false };

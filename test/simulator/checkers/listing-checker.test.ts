@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import type { Change } from '../../../src/core/kv/changes.ts';
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
-import { ListingChecker } from '../../../src/simulator/checkers/listing-checker.ts';
-import { WatchChecker } from '../../../src/simulator/checkers/watch-checker.ts';
+import { ListingChecker } from '../../tools/simulator/checkers/listing-checker.ts';
+import { WatchChecker } from '../../tools/simulator/checkers/watch-checker.ts';
 
 const partition = 1 as PartitionId;
 const key = Buffer.from('k');

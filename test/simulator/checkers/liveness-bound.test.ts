@@ -4,7 +4,7 @@ import {
   livenessBoundMs,
   livenessMs,
   type LivenessBoundOptions,
-} from '../../../src/simulator/checkers/liveness-bound.ts';
+} from '../../tools/simulator/checkers/liveness-bound.ts';
 
 function bound(
   { lossChance = 0, stragglerChance = 0 }: { readonly lossChance?: number; readonly stragglerChance?: number },

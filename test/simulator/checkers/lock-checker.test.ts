@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { LockChecker } from '../../../src/simulator/checkers/lock-checker.ts';
+import { LockChecker } from '../../tools/simulator/checkers/lock-checker.ts';
 
 /** Lease a was granted token 5, and raised the counter to 1 with a request from time 10 to 11. */
 function afterOneHolder(): LockChecker {

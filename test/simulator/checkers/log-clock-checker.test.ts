@@ -1,8 +1,8 @@
 /** Tests the log time checker on fixed histories without drift, with and without restarts. */
 import { describe, expect, test } from 'vitest';
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
-import { LogClockChecker } from '../../../src/simulator/checkers/log-clock-checker.ts';
-import { Violation } from '../../../src/simulator/violation.ts';
+import { LogClockChecker } from '../../tools/simulator/checkers/log-clock-checker.ts';
+import { Violation } from '../../tools/simulator/violation.ts';
 
 const partition = 1 as PartitionId;
 const wentAhead = /went ahead/;

@@ -1,7 +1,7 @@
 /** Tests the Raft checker's rules for wiped nodes, redundancy and the directory. */
 import { describe, expect, it, test } from 'vitest';
 import type { NodeId, ReplicaDescriptor } from '../../../src/core/ports/ids.ts';
-import { simulate } from '../../../src/simulator/simulation.ts';
+import { simulate } from '../../tools/simulator/simulation.ts';
 import { RaftScript, keyOf, partition, type Told } from './raft-script.ts';
 import { expectViolation } from './expect-violation.ts';
 import { basic } from '../kept-seeds.ts';

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import type { StateWrite } from '../../../src/core/kv/types.ts';
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
-import { MomentChecker, type SeenKey } from '../../../src/simulator/checkers/moment-checker.ts';
-import { checkLease } from '../../../src/simulator/workload/metadata-writes.ts';
+import { MomentChecker, type SeenKey } from '../../tools/simulator/checkers/moment-checker.ts';
+import { checkLease } from '../../tools/simulator/workload/metadata-writes.ts';
 
 function put(key: string, revision: number, { value = 'none', expiresAt = 0 } = {}): StateWrite {
   const record = { value: Buffer.from(value), contentType: '', revision, generation: 1, expiresAt };

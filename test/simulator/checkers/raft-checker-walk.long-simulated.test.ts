@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { partition } from './raft-script.ts';
 import { type DiskFault, CheckedReplicas } from './checked-replicas.ts';
-import { Violation } from '../../../src/simulator/violation.ts';
+import { Violation } from '../../tools/simulator/violation.ts';
 
 const seeds = Array.from({ length: 12 }, (_, i) => i + 1);
 

@@ -3,7 +3,7 @@
  * long valid history. Messages arrive at once or never, and disk writes take time.
  */
 import type { Term } from '../../../src/core/raft/types.ts';
-import type { ObservedWrite } from '../../../src/simulator/checkers/raft/replica-record.ts';
+import type { ObservedWrite } from '../../tools/simulator/checkers/raft/replica-record.ts';
 import { RaftScript, stateAfter, type Told, type ToldMembers, type ToldWrite } from './raft-script.ts';
 import { generator } from './checked-replicas.ts';
 

@@ -13,9 +13,9 @@ import {
   type Term,
 } from '../../../src/core/raft/types.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
-import type { ObservedWrite } from '../../../src/simulator/checkers/raft/replica-record.ts';
-import type { StoredConfiguration } from '../../../src/simulator/checkers/raft/snapshot-rules.ts';
-import { RaftChecker, type ReplicaKey } from '../../../src/simulator/checkers/raft-checker.ts';
+import type { ObservedWrite } from '../../tools/simulator/checkers/raft/replica-record.ts';
+import type { StoredConfiguration } from '../../tools/simulator/checkers/raft/snapshot-rules.ts';
+import { RaftChecker, type ReplicaKey } from '../../tools/simulator/checkers/raft-checker.ts';
 
 export const partition = 1 as PartitionId;
 

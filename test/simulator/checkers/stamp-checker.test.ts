@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import type { Term } from '../../../src/core/raft/types.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
-import { StampChecker } from '../../../src/simulator/checkers/stamp-checker.ts';
+import { StampChecker } from '../../tools/simulator/checkers/stamp-checker.ts';
 
 const [p1, p2] = [1, 2] as PartitionId[] as [PartitionId, PartitionId];
 const [first, second] = [1, 2] as Term[] as [Term, Term];

@@ -1,16 +1,16 @@
-/** Compiles small modules, runs them under V8's counters, and checks which lines of their sources are reported. */
+/** Runs small modules under V8's counters, and checks which lines of their sources are reported. */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { stripTypeScriptTypes } from 'node:module';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { runInNewContext } from 'node:vm';
-import ts from 'typescript';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { coverageText } from '../../../src/simulator/coverage/coverage-text.ts';
-import { addSample } from '../../../src/simulator/coverage/coverage.ts';
-import { ModuleCoverage } from '../../../src/simulator/coverage/module-coverage.ts';
-import { outlineOf } from '../../../src/simulator/coverage/outline.ts';
-import { startRecorder, type Recorder } from '../../../src/simulator/coverage/recorder.ts';
-import { readMeasuredModules } from '../../../src/simulator/coverage/sources.ts';
+import { coverageText } from '../../tools/simulator/coverage/coverage-text.ts';
+import { addSample } from '../../tools/simulator/coverage/coverage.ts';
+import { ModuleCoverage } from '../../tools/simulator/coverage/module-coverage.ts';
+import { outlineOf } from '../../tools/simulator/coverage/outline.ts';
+import { startRecorder, type Recorder } from '../../tools/simulator/coverage/recorder.ts';
+import { readMeasuredModules } from '../../tools/simulator/coverage/sources.ts';
 
 describe('the report', () => {
   let recorder: Recorder;
@@ -21,9 +21,8 @@ describe('the report', () => {
   /** Loads the lines, and takes a sample after that and after each call. Returns the file's part of the report. */
   async function gapsAfter(lines: readonly string[], ...calls: readonly string[]): Promise<string[]> {
     const text = lines.join('\n');
-    const compiled = ts.transpile(text, { target: ts.ScriptTarget.ES2023, alwaysStrict: false });
-    const outlines = { source: outlineOf('a.ts', text), compiled: outlineOf('a.js', compiled) };
-    const module = new ModuleCoverage('core/a', outlines);
+    const compiled = stripTypeScriptTypes(text);
+    const module = new ModuleCoverage('core/a', outlineOf('a.ts', text));
     const filename = `measured-${(scripts += 1)}`;
     const context = {};
     for (const [index, code] of [compiled, ...calls].entries()) {
@@ -139,15 +138,12 @@ describe('the modules of a checkout', () => {
 
   const checkout = {
     'src/core/kv/a.ts': 'export const a: number = 1;',
-    'dist/core/kv/a.js': 'export const a = 1;',
     'src/cluster/b.ts': 'export const b = 1;\nexport const c = 2;',
-    'dist/cluster/b.js': 'export const b = 1;\nexport const c = 2;',
     'src/server/service/types.ts': 'export type T = 1;',
-    'dist/server/service/types.js': 'export {};',
   };
 
-  test('count as unexecuted if they were never loaded', async () => {
-    const modules = await readMeasuredModules(directoryWith(checkout));
+  test('count as unexecuted if they were never loaded', () => {
+    const modules = readMeasuredModules(directoryWith(checkout));
     addSample(modules, new Map([['core/kv/a', [{ start: 0, end: 19, executed: true }]]]));
     expect(coverageText(modules).slice(0, 9)).toEqual([
       'never executed:',
@@ -160,13 +156,5 @@ describe('the modules of a checkout', () => {
       'cluster/                   0.0%  0 of 2',
       'total                     33.3%  1 of 3',
     ]);
-  });
-
-  test.each([
-    ['an installed package has no sources', { 'dist/core/kv/a.js': '' }],
-    ['the build of src/core/kv/a.ts differs from its source', { ...checkout, 'dist/core/kv/a.js': 'a();' }],
-    ['new.js is missing; run "npm run build"', { ...checkout, 'src/core/new.ts': '' }],
-  ])('are refused if %s', async (message, files) => {
-    await expect(readMeasuredModules(directoryWith(files))).rejects.toThrow(message);
   });
 });

@@ -1,6 +1,6 @@
 /** The replication factor changes again and again while nodes join, drain and fail. */
 import { expect, test } from 'vitest';
-import { simulate } from '../../../src/simulator/simulation.ts';
+import { simulate } from '../../tools/simulator/simulation.ts';
 import { basic } from '../kept-seeds.ts';
 
 test('no guarantee is violated, and every group ends with the last factor', async () => {

@@ -1,6 +1,6 @@
 /** Faults that aim meet every other part of the world, and find a bug that needs a waiting step. */
 import { expect, test } from 'vitest';
-import { simulate } from '../../../src/simulator/simulation.ts';
+import { simulate } from '../../tools/simulator/simulation.ts';
 import { importWithBug } from '../../seeded/story.ts';
 import { plain } from '../kept-seeds.ts';
 
@@ -31,7 +31,7 @@ test('steps are held on the real transport, with costs, low limits and a load, a
 
 /** About one such seed in ten finds it, so this does not depend on one run staying as it is. */
 test('random seeds find a page of a prefix delete that outlives its term', async () => {
-  const patched = await importWithBug('page-outlives-term', () => import('../../../src/simulator/simulation.ts'));
+  const patched = await importWithBug('page-outlives-term', () => import('../../tools/simulator/simulation.ts'));
   const swarm = { ...aimed, seconds: 15, clients: 1, faults: ['transfer'], faultEveryMs: 60_000 } as const;
   for (let seed = 1; seed <= 200; seed += 1) {
     const { violation } = await patched.simulate({ seed, swarm });

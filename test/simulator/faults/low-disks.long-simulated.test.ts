@@ -1,6 +1,6 @@
 /** Simulates disks that are low on space for a while. Rejected writes are not applied, and the cluster recovers. */
 import { expect, test } from 'vitest';
-import { simulate } from '../../../src/simulator/simulation.ts';
+import { simulate } from '../../tools/simulator/simulation.ts';
 import { basic } from '../kept-seeds.ts';
 
 test('some writes are rejected, none of them is ever read, and the cluster recovers', async () => {

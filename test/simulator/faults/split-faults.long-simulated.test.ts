@@ -1,7 +1,7 @@
 /** The faults that meet splits take effect, and the final checks of splits pass after them. */
 import { expect, test } from 'vitest';
-import { simulate } from '../../../src/simulator/simulation.ts';
-import type { Swarm } from '../../../src/simulator/swarm.ts';
+import { simulate } from '../../tools/simulator/simulation.ts';
+import type { Swarm } from '../../tools/simulator/swarm.ts';
 import { plain, plainSplits } from '../kept-seeds.ts';
 
 const small = { partitions: 1, seconds: 10, splitEveryMs: 300, faults: ['transfer'] } as const;

@@ -1,5 +1,5 @@
-import type { SpacePlan } from '../../../src/simulator/swarm-parameters.ts';
-import type { Swarm } from '../../../src/simulator/swarm.ts';
+import type { SpacePlan } from '../../tools/simulator/swarm-parameters.ts';
+import type { Swarm } from '../../tools/simulator/swarm.ts';
 import { plain } from '../kept-seeds.ts';
 
 const KiB = 1024;

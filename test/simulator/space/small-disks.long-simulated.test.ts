@@ -1,6 +1,6 @@
 /** Runs on small disks. The stories in `test/seeded/space.ts` have the calm rounds with a loss, drain, join or wipe. */
 import { expect, test } from 'vitest';
-import { simulate } from '../../../src/simulator/simulation.ts';
+import { simulate } from '../../tools/simulator/simulation.ts';
 import { calmRound } from './calm-round.ts';
 
 test('a raised factor waits for space, and is reached once there is some', async () => {

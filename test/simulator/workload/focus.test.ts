@@ -1,7 +1,7 @@
 /** Tests the periods in which simulated clients use only some keys and nodes. */
 import { expect, test } from 'vitest';
-import { Random } from '../../../src/simulator/random.ts';
-import { drawFocus, focusesForIsolatedLeader } from '../../../src/simulator/workload/focus.ts';
+import { Random } from '../../tools/simulator/random.ts';
+import { drawFocus, focusesForIsolatedLeader } from '../../tools/simulator/workload/focus.ts';
 
 const all = { keys: ['a', 'b', 'c', 'd'], nodes: ['n1', 'n2', 'n3'], now: 100 };
 

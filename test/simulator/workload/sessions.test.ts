@@ -1,7 +1,7 @@
 /** From which leader the checker of sessions accepts a result whose record is gone. */
 import { expect, test } from 'vitest';
 import type { Origin } from '../../../src/cluster/replica/outcomes.ts';
-import { mayLackChange } from '../../../src/simulator/workload/sessions.ts';
+import { mayLackChange } from '../../tools/simulator/workload/sessions.ts';
 
 const leader = (partition: number, term: number) => ({ partition, term, nodeId: 'n1' }) as Origin;
 

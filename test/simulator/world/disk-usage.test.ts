@@ -2,8 +2,8 @@
 import { expect, test } from 'vitest';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import type { DatabaseName } from '../../../src/storage/database.ts';
-import { Random } from '../../../src/simulator/random.ts';
-import { SimDisk } from '../../../src/simulator/world/disk.ts';
+import { Random } from '../../tools/simulator/random.ts';
+import { SimDisk } from '../../tools/simulator/world/disk.ts';
 import { goodDisk } from './disk-driver.ts';
 
 /** Ten bytes long. */

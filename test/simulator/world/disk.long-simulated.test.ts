@@ -2,9 +2,9 @@
 import { describe, expect, test } from 'vitest';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import type { Storage } from '../../../src/core/ports/storage.ts';
-import { corruptionKinds, SimDisk, type CorruptionKind, type DiskHandles } from '../../../src/simulator/world/disk.ts';
-import { smallCacheConfig } from '../../../src/simulator/memory-storage.ts';
-import { Random } from '../../../src/simulator/random.ts';
+import { corruptionKinds, SimDisk, type CorruptionKind, type DiskHandles } from '../../tools/simulator/world/disk.ts';
+import { smallCacheConfig } from '../../tools/simulator/memory-storage.ts';
+import { Random } from '../../tools/simulator/random.ts';
 import type { DatabaseBatch, StateDatabase } from '../../../src/storage/database.ts';
 import { openNodeStorage } from '../../../src/storage/node-storage.ts';
 import { storageContract } from '../../storage/contract.ts';

@@ -5,10 +5,10 @@ import type { NodeTransport } from '../../../src/server/node/parts.ts';
 import type { Clock } from '../../../src/base/clock.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import type { Hello } from '../../../src/core/ports/transport.ts';
-import { Network, type LinkQuality } from '../../../src/simulator/world/network.ts';
-import { Random } from '../../../src/simulator/random.ts';
-import { SimScheduler } from '../../../src/simulator/world/scheduler.ts';
-import { SimTrace } from '../../../src/simulator/trace.ts';
+import { Network, type LinkQuality } from '../../tools/simulator/world/network.ts';
+import { Random } from '../../tools/simulator/random.ts';
+import { SimScheduler } from '../../tools/simulator/world/scheduler.ts';
+import { SimTrace } from '../../tools/simulator/trace.ts';
 import { failureOf } from '../../network/transport/contract.ts';
 import { clusterId, group, heartbeat, nodeA, nodeB, nonce, Witness } from '../../network/transport/world.ts';
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { SimScheduler } from '../../../src/simulator/world/scheduler.ts';
-import { Random } from '../../../src/simulator/random.ts';
+import { SimScheduler } from '../../tools/simulator/world/scheduler.ts';
+import { Random } from '../../tools/simulator/random.ts';
 
 test('events run in time order, and in scheduling order at equal times', async () => {
   const scheduler = new SimScheduler();

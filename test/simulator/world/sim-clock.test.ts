@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { SimScheduler } from '../../../src/simulator/world/scheduler.ts';
-import { SimClock } from '../../../src/simulator/world/sim-clock.ts';
+import { SimScheduler } from '../../tools/simulator/world/scheduler.ts';
+import { SimClock } from '../../tools/simulator/world/sim-clock.ts';
 
 test('time passes during a delay that is too short for floating point', async () => {
   const scheduler = new SimScheduler();

@@ -1,8 +1,8 @@
 /** A thin wire carries its rate in order, whatever the size of the writes. */
 import { expect, test } from 'vitest';
-import { SimScheduler } from '../../../src/simulator/world/scheduler.ts';
-import { SimSocket } from '../../../src/simulator/world/sockets/sim-socket.ts';
-import { Wire } from '../../../src/simulator/world/sockets/wire.ts';
+import { SimScheduler } from '../../tools/simulator/world/scheduler.ts';
+import { SimSocket } from '../../tools/simulator/world/sockets/sim-socket.ts';
+import { Wire } from '../../tools/simulator/world/sockets/wire.ts';
 
 test.each([10, 20_000])('20,000 bytes in writes of %i take two seconds at 10,000 bytes per second', async (size) => {
   const scheduler = new SimScheduler();

@@ -9,7 +9,7 @@ import { openLevelStorage } from '../../../src/storage/level-storage.ts';
 import { CompactionInputs } from '../../../src/storage/leveldb/compaction-inputs.ts';
 import { openLevelDatabase } from '../../../src/storage/leveldb/level-database.ts';
 import { OpenSnapshots } from '../../../src/storage/snapshot/open-snapshots.ts';
-import { smallCacheConfig as config } from '../../../src/simulator/memory-storage.ts';
+import { smallCacheConfig as config } from '../../tools/simulator/memory-storage.ts';
 import { VirtualClock } from '../../cluster/virtual-clock.ts';
 import { append, entries, hardState, logWrite, p1, p2, put, settled, stateOf } from '../building.ts';
 

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import type { Storage } from '../../../src/core/ports/storage.ts';
 import { groupKey, RecordKind } from '../../../src/storage/format/keys.ts';
-import { openMemoryStorage, type MemoryStorage } from '../../../src/simulator/memory-storage.ts';
+import { openMemoryStorage, type MemoryStorage } from '../../tools/simulator/memory-storage.ts';
 import { VirtualClock } from '../../cluster/virtual-clock.ts';
 import {
   append,

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { valueKey } from '../../../src/storage/format/keys.ts';
 import type { GroupState } from '../../../src/storage/state/group-state.ts';
-import { openMemoryStorage, type MemoryStorage } from '../../../src/simulator/memory-storage.ts';
+import { openMemoryStorage, type MemoryStorage } from '../../tools/simulator/memory-storage.ts';
 import {
   append,
   bytes,

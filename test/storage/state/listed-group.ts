@@ -4,7 +4,7 @@ import { Scratch } from '../../../src/base/bytes.ts';
 import type { ValuePage, ValueRange } from '../../../src/core/ports/storage.ts';
 import type { StateDatabase } from '../../../src/storage/database.ts';
 import type { Area } from '../../../src/storage/format/keys.ts';
-import { MemoryDatabase } from '../../../src/simulator/memory-storage.ts';
+import { MemoryDatabase } from '../../tools/simulator/memory-storage.ts';
 import { CountsBudget } from '../../../src/storage/state/counts-budget.ts';
 import { GroupValues, type StagedValues, type ValueWrite } from '../../../src/storage/state/group-values.ts';
 import { HeaderCache } from '../../../src/storage/state/header-cache.ts';

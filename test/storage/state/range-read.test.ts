@@ -2,7 +2,7 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import type { StateWrite } from '../../../src/core/kv/types.ts';
 import type { ValuePage, ValueRange } from '../../../src/core/ports/storage.ts';
-import { openMemoryStorage, type MemoryStorage } from '../../../src/simulator/memory-storage.ts';
+import { openMemoryStorage, type MemoryStorage } from '../../tools/simulator/memory-storage.ts';
 import {
   append,
   bytes,

@@ -1,7 +1,7 @@
 /** Groups share a header record, but corruption in it affects only the group that reads it. */
 import { expect, test } from 'vitest';
 import { indexKey, nodePartition, RecordKind } from '../../../src/storage/format/keys.ts';
-import { openMemoryStorage } from '../../../src/simulator/memory-storage.ts';
+import { openMemoryStorage } from '../../tools/simulator/memory-storage.ts';
 import { append, entries, hardState, logWrite, machineState, p1, p2, present, put, settled } from '../building.ts';
 import { testConfig } from '../config.ts';
 

@@ -5,7 +5,7 @@
 import { EventEmitter, on } from 'node:events';
 import type { Store } from '../../../../src/client/connect.ts';
 import type { QueueKeyRange, StoredEntry } from '../../../../src/libraries/queue/jobs/port.ts';
-import type { Random } from '../../../../src/simulator/random.ts';
+import type { Random } from '../../../tools/simulator/random.ts';
 
 export interface Commit {
   /** Undefined deletes the key. */

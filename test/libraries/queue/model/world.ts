@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import type { Store } from '../../../../src/client/connect.ts';
 import type { queue, Queue } from '../../../../src/libraries/queue/queue.ts';
-import type { Random } from '../../../../src/simulator/random.ts';
+import type { Random } from '../../../tools/simulator/random.ts';
 import { attemptsMax, backoffMs, Model } from './model.ts';
 import { SimulatedStore, type Commit } from './simulated-store.ts';
 import { storedJobs, type ObservedJobs } from './stored-jobs.ts';

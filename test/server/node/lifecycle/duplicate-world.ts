@@ -1,6 +1,6 @@
 /** An original cluster and its empty duplicate, on virtual time and the production transport. */
 import type { PartitionId } from '../../../../src/core/ports/ids.ts';
-import type { SimNode } from '../../../../src/simulator/world/sim-node.ts';
+import type { SimNode } from '../../../tools/simulator/world/sim-node.ts';
 import type { Nodes } from '../world.ts';
 import { startGrown } from './grown-cluster.ts';
 

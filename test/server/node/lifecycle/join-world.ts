@@ -7,8 +7,8 @@ import type { NodeTransport, TransportBinding } from '../../../../src/server/nod
 import { awaitJoinApproval } from '../../../../src/server/node/lifecycle/join-phase.ts';
 import type { Configuration, ReplicaId } from '../../../../src/core/raft/types.ts';
 import type { NodeId, PartitionId } from '../../../../src/core/ports/ids.ts';
-import { newIdentity, SimIdentity, type IdentityContent } from '../../../../src/simulator/world/disk-identity.ts';
-import { openMemoryStorage, type MemoryStorage } from '../../../../src/simulator/memory-storage.ts';
+import { newIdentity, SimIdentity, type IdentityContent } from '../../../tools/simulator/world/disk-identity.ts';
+import { openMemoryStorage, type MemoryStorage } from '../../../tools/simulator/memory-storage.ts';
 import { bootstrap } from '../../../cluster/bootstrap/initial-members.ts';
 import { nodeRecord, ofNodes } from '../../../cluster/metadata/samples.ts';
 import { overTheWire } from '../../../cluster/routing/router-world.ts';

@@ -13,7 +13,7 @@ import {
   quarantineDirectory,
   type QuarantineKind,
 } from '../../../../src/storage/directory/quarantine-directory.ts';
-import { newIdentity, SimIdentity } from '../../../../src/simulator/world/disk-identity.ts';
+import { newIdentity, SimIdentity } from '../../../tools/simulator/world/disk-identity.ts';
 import { bootstrap } from '../../../cluster/bootstrap/initial-members.ts';
 import { config, identityOf, n1 } from '../quarantine/identities.ts';
 

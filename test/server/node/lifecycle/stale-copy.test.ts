@@ -13,7 +13,7 @@ import {
   type StaleCopyOptions,
 } from '../../../../src/server/node/lifecycle/stale-copy.ts';
 import type { NodeId } from '../../../../src/core/ports/ids.ts';
-import { newIdentity, SimIdentity } from '../../../../src/simulator/world/disk-identity.ts';
+import { newIdentity, SimIdentity } from '../../../tools/simulator/world/disk-identity.ts';
 import { bootstrap } from '../../../cluster/bootstrap/initial-members.ts';
 import { nodeRecord, ofNodes, ofPartitions, partitionRecord } from '../../../cluster/metadata/samples.ts';
 import { overTheWire } from '../../../cluster/routing/router-world.ts';

@@ -1,7 +1,7 @@
 /** The identity and configuration of n1, one of three initial members. */
 import { encodeBootstrapList } from '../../../../src/cluster/map/bootstrap-list.ts';
 import type { NodeId } from '../../../../src/core/ports/ids.ts';
-import { newIdentity, SimIdentity } from '../../../../src/simulator/world/disk-identity.ts';
+import { newIdentity, SimIdentity } from '../../../tools/simulator/world/disk-identity.ts';
 import { bootstrap } from '../../../cluster/bootstrap/initial-members.ts';
 
 export const n1 = 'n1' as NodeId;

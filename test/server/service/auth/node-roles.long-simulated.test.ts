@@ -16,7 +16,7 @@ import { RequestMemory } from '../../../../src/server/service/memory-budget.ts';
 import { isRefusal, type Refusal } from '../../../../src/server/service/refusal.ts';
 import { formatMark } from '../../../../src/server/service/scan/mark.ts';
 import { linearizable } from '../../../../src/server/service/stale-reads.ts';
-import { prefixQuery } from '../../../../src/simulator/workload/client.ts';
+import { prefixQuery } from '../../../tools/simulator/workload/client.ts';
 import { AuthWorld } from '../../../cluster/auth/world.ts';
 import { get, increment, put } from '../../../core/kv/partition.ts';
 import { expectNoLostFields } from '../../../network/rpc/lost-fields.ts';

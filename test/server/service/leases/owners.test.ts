@@ -4,7 +4,7 @@ import type { KvOutcome, KvRequest } from '../../../../src/cluster/routing/reque
 import { allowAll, anonymous } from '../../../../src/server/service/access.ts';
 import { formatLeaseId, Leases, unknownLease, type LeaseId } from '../../../../src/server/service/leases/leases.ts';
 import { refusal } from '../../../../src/server/service/refusal.ts';
-import { clientContext } from '../../../../src/simulator/workload/context.ts';
+import { clientContext } from '../../../tools/simulator/workload/context.ts';
 import { Partition, put } from '../../../core/kv/partition.ts';
 import { done, noLeader, p1, scriptedPorts, serve } from '../scripted-ports.ts';
 

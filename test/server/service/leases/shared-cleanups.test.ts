@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { sleep } from '../../../../src/base/clock.ts';
 import { allowAll } from '../../../../src/server/service/access.ts';
 import { Leases } from '../../../../src/server/service/leases/leases.ts';
-import { clientContext } from '../../../../src/simulator/workload/context.ts';
+import { clientContext } from '../../../tools/simulator/workload/context.ts';
 import { Partition, put } from '../../../core/kv/partition.ts';
 import { grant, scriptedPorts, serve, stepOf } from '../scripted-ports.ts';
 

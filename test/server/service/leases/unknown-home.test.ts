@@ -8,7 +8,7 @@ import { allowAll } from '../../../../src/server/service/access.ts';
 import { closeStubs } from '../../../../src/server/service/leases/cleanup.ts';
 import { Leases, unknownLease } from '../../../../src/server/service/leases/leases.ts';
 import { LeasePartitions } from '../../../../src/server/service/leases/partitions.ts';
-import { clientContext } from '../../../../src/simulator/workload/context.ts';
+import { clientContext } from '../../../tools/simulator/workload/context.ts';
 import { put } from '../../../core/kv/partition.ts';
 import { noLeader, origin, scriptedPorts } from '../scripted-ports.ts';
 

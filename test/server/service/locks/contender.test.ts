@@ -5,7 +5,7 @@ import type { Term } from '../../../../src/core/raft/types.ts';
 import { allowAll } from '../../../../src/server/service/access.ts';
 import { KvService } from '../../../../src/server/service/kv-service.ts';
 import { ContenderSteps } from '../../../../src/server/service/locks/contender.ts';
-import { clientContext } from '../../../../src/simulator/workload/context.ts';
+import { clientContext } from '../../../tools/simulator/workload/context.ts';
 import { del, Partition, put } from '../../../core/kv/partition.ts';
 import { grant, noLeader, origin, scriptedPorts, serve, unknown } from '../scripted-ports.ts';
 

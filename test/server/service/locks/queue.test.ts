@@ -9,7 +9,7 @@ import { probe } from '../../../../src/server/service/locks/probe.ts';
 import { ContenderQueues } from '../../../../src/server/service/locks/queues.ts';
 import { MemoryBudget } from '../../../../src/server/service/memory-budget.ts';
 import type { WatchSink } from '../../../../src/server/service/watch/watcher.ts';
-import { clientContext } from '../../../../src/simulator/workload/context.ts';
+import { clientContext } from '../../../tools/simulator/workload/context.ts';
 import { del, Partition, put } from '../../../core/kv/partition.ts';
 import { grant, noLeader, p1, scriptedPorts, serve } from '../scripted-ports.ts';
 

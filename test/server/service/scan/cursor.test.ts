@@ -10,7 +10,7 @@ import {
   resumeScan,
   startAfter,
 } from '../../../../src/server/service/scan/cursor.ts';
-import { clientContext } from '../../../../src/simulator/workload/context.ts';
+import { clientContext } from '../../../tools/simulator/workload/context.ts';
 import { noLeader, scriptedPorts } from '../scripted-ports.ts';
 
 const query = { from: Buffer.from('m'), to: Buffer.from('n'), reverse: false, keysOnly: true };

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import type { Collected, ObservedVersions } from '../../../../src/cluster/replica/outcomes.ts';
 import { readWithoutLocks } from '../../../../src/server/service/transactions/read-only.ts';
 import { Transactions } from '../../../../src/server/service/transactions/transactions.ts';
-import { clientContext } from '../../../../src/simulator/workload/context.ts';
+import { clientContext } from '../../../tools/simulator/workload/context.ts';
 import { get } from '../../../core/kv/partition.ts';
 import { done, noLeader, p1, p2, scriptedPorts } from '../scripted-ports.ts';
 

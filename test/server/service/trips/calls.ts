@@ -8,8 +8,8 @@ import { RequestMemory } from '../../../../src/server/service/memory-budget.ts';
 import type { DeliveredPage } from '../../../../src/server/service/scan/page.ts';
 import type { WatchTarget } from '../../../../src/server/service/watch/cursor.ts';
 import type { WatchSink } from '../../../../src/server/service/watch/watcher.ts';
-import { outcomeOf, prefixQuery } from '../../../../src/simulator/workload/client.ts';
-import { clientContext } from '../../../../src/simulator/workload/context.ts';
+import { outcomeOf, prefixQuery } from '../../../tools/simulator/workload/client.ts';
+import { clientContext } from '../../../tools/simulator/workload/context.ts';
 
 export const context = clientContext(5000);
 

@@ -7,7 +7,7 @@ import { hash } from 'node:crypto';
 import { expect } from 'vitest';
 import type { ComposedNode } from '../../../../src/server/node/composition.ts';
 import type { KvService } from '../../../../src/server/service/kv-service.ts';
-import { TrafficWorld } from '../../../../src/simulator/traffic/world.ts';
+import { TrafficWorld } from '../../../tools/simulator/traffic/world.ts';
 
 export const roundTripMs = 60;
 /** Long enough for the background work of earlier calls to end. */

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { unconditional } from '../../../../src/core/kv/types.ts';
 import type { KvService } from '../../../../src/server/service/kv-service.ts';
 import type { Consistency } from '../../../../src/server/service/stale-reads.ts';
-import { outcomeOf } from '../../../../src/simulator/workload/client.ts';
+import { outcomeOf } from '../../../tools/simulator/workload/client.ts';
 import { batch, context, fill, getOf, keysUnder, put, putOf } from './calls.ts';
 import { startTripCounter } from './harness.ts';
 

@@ -3,7 +3,7 @@ import type { KvService } from '../../../../src/server/service/kv-service.ts';
 import { RequestMemory } from '../../../../src/server/service/memory-budget.ts';
 import type { WatchTarget } from '../../../../src/server/service/watch/cursor.ts';
 import type { WatchSink } from '../../../../src/server/service/watch/watcher.ts';
-import { prefixQuery } from '../../../../src/simulator/workload/client.ts';
+import { prefixQuery } from '../../../tools/simulator/workload/client.ts';
 import { context, expectType, fill, idleSink, scanPage, watch } from './calls.ts';
 import { startTripCounter } from './harness.ts';
 

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import type { NodeId } from '../../../../src/core/ports/ids.ts';
 import { WatchBalance, type CountedStream } from '../../../../src/server/service/watch/balance.ts';
-import { Random } from '../../../../src/simulator/random.ts';
+import { Random } from '../../../tools/simulator/random.ts';
 
 interface ModelOptions {
   /** The clients do not move to these nodes. */

@@ -1,7 +1,7 @@
 /** A watch of whole transactions under generated traffic: each write arrives once, whole, in order and soon. */
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { Random } from '../../../../../src/simulator/random.ts';
+import { Random } from '../../../../tools/simulator/random.ts';
 import { Logs, type Reader } from './logs.ts';
 import { Writes, type Share, type Write } from './writes.ts';
 
