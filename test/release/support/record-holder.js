@@ -32,4 +32,14 @@ if (name === 'host') {
   await rescheduled.unschedule('tick');
   await rescheduled.schedule('tick', { every: '1s', data: 'new' });
 }
+
+// Since version 0.9, the result of a commit names its worker until the handler has ended.
+if (name === 'guest') {
+  const committed = queue(store, 'committed', { keepFor: '3000d' });
+  await committed.add('', { id: 'pending' });
+  await new Promise((done) => {
+    const commitAndHang = ({ commit }) => commit(() => 'provisional').then(() => new Promise(() => done()));
+    committed.work(commitAndHang, { ttl: '24h' });
+  });
+}
 process.send('holding');

@@ -45,6 +45,32 @@ export const postsDefinition = {
   }),
 };
 
+export const tasksDefinition = {
+  schema: z.object({ owner: z.string().optional(), due: z.number().nullish() }),
+  indexes: /** @type {const} */ ({
+    ownerDue: { fields: ['owner', 'due'] },
+    slot: { fields: ['owner', 'due'], unique: true },
+  }),
+};
+
+/** Version 0.9 leaves a record out of an index if it lacks one of the fields. */
+export const taskRecords = {
+  dated: { owner: 'ada', due: 1 },
+  undated: { owner: 'ada' },
+  'undated-too': { owner: 'ada' },
+  cleared: { owner: 'ada', due: null },
+  unowned: { due: 2 },
+};
+
+/** This index is announced to the writers, and never built. */
+export const handlesDefinition = {
+  schema: z.object({ handle: z.string() }),
+  indexes: /** @type {const} */ ({ handle: { fields: ['handle'], unique: true } }),
+};
+
+/** Longer than a cluster allows, so it is stored under its hash. */
+export const longKey = 'long/'.repeat(400);
+
 /** The dead letters of one key, in the order in which they were added. Their shards are in another order. */
 export const deadIds = [1, 2, 3, 4, 5, 6].map((n) => `event-${n}`);
 
@@ -55,7 +81,7 @@ export const schedules = {
 };
 
 /** A TTL that outlasts the recording's use, because an embedded store counts the time during which it is closed. */
-const lifeMs = 3000 * 86_400_000;
+export const lifeMs = 3000 * 86_400_000;
 
 export async function writeLibraries(build, store) {
   const { collection } = await load(build, 'libraries/collections/collection.js');
@@ -65,10 +91,15 @@ export async function writeLibraries(build, store) {
   const posts = collection(store, 'posts', postsDefinition);
   await posts.buildIndexes();
   await posts.insert('liked', { tags: ['js', 'raft'], likes: ['a', 'b'], comments: [{ replies: ['c'] }] });
+  const tasks = collection(store, 'tasks', tasksDefinition);
+  await tasks.buildIndexes();
+  for (const [id, task] of Object.entries(taskRecords)) await tasks.insert(id, task);
+  await collection(store, 'handles', { schema: handlesDefinition.schema }).insert('older', { handle: 'older' });
+  await collection(store, 'handles', handlesDefinition).insert('newer', { handle: 'newer' });
 
   const { queue } = await load(build, 'libraries/queue/queue.js');
   await writeKeyedJobs(queue(store, 'keyed', { attempts: 1 }));
-  await writeResult(queue(store, 'results', { keepFor: lifeMs / 1000 }));
+  await writeResult(queue(store, 'results', { keepFor: `${lifeMs}ms` }));
   for (const [name, options] of Object.entries(schedules)) await queue(store, 'scheduled').schedule(name, options);
   await queue(store, 'paused').pause();
   await queue(store, 'paused').add('held', { id: 'held' });
@@ -79,6 +110,19 @@ export async function writeLibraries(build, store) {
   await bare.set('fe80::2', 'fe80::2', lifeMs);
   await new Keyv6(new KeyvFlotilla(store), { namespace: 'fe80' }).set('3', 'in a namespace');
   assert.equal(await store.count('keyv/%/'), 2);
+  await new Keyv6(new KeyvFlotilla(store.namespace('hashed/')), { namespace: 'cache' }).set(longKey, 'long');
+
+  // The second limiter finds a counter of another window, and counts under a key of its own.
+  const { FlotillaRateLimitStore } = await load(build, 'libraries/adapters/express-rate-limit.js');
+  for (const [windowMs, hits] of [
+    [lifeMs, 1],
+    [lifeMs - 1, 2],
+  ]) {
+    const limits = new FlotillaRateLimitStore(store, { prefix: 'windows/' });
+    limits.init({ windowMs });
+    for (let hit = 0; hit < hits; hit += 1) await limits.increment('client');
+  }
+  assert.equal(await store.count('windows/'), 2);
 }
 
 /** Each key holds the wall time at which it expires. Only the directory's clock mark keeps that true. */

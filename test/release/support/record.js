@@ -2,7 +2,8 @@
  * Pins a release: `node test/release/support/record.js BUILD OUT`, where BUILD is a built checkout of the released
  * commit. Writes its public surface, types and table columns, the data directories of a cluster it ran, what that
  * cluster acknowledged, a backup and an export of it, an archive, and the directories of embedded stores, of unfinished
- * and abandoned splits and of a cluster in zones. Run it once per release; a recorded release never changes.
+ * and abandoned splits, of a cluster in zones and of one with a lost member. Run it once per release; a recorded release
+ * never changes.
  */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -17,6 +18,7 @@ import { recordArchive } from './record-archive.js';
 import * as level2 from './record-level-2.js';
 import * as level3 from './record-level-3.js';
 import * as level4 from './record-level-4.js';
+import { recordMembers } from './record-members.js';
 import { recordSplits } from './record-splits.js';
 import { recordSurface } from './record-surface.js';
 import { openAccounts, stallableCopy, stallTransactions } from './record-transactions.js';
@@ -34,6 +36,7 @@ await recordSplits(build, out);
 await recordAbandoned(build, out);
 await recordArchive(build, out);
 await recordZones(build, out);
+await recordMembers(build, out);
 
 // Addresses are stored with the data. These ports lie below the range from which test clusters choose.
 const member = (n) => ({ nodeId: `n${n}`, http: `http://127.0.0.1:${14710 + n}`, peer: `127.0.0.1:${14810 + n}` });
