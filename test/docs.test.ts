@@ -67,28 +67,43 @@ test('every link in a message, an alert, a help text or a comment resolves', () 
   expect(links.filter(({ link }) => !resolves('README.md', link))).toEqual([]);
 });
 
-// The changelog says which page took the sections of one that was merged.
 test('the sections that released messages and alerts name still exist', () => {
   const links = [
-    'backup.md#monitor-it',
-    'security.md#enable-tokens-on-a-running-cluster',
-    'security.md#lost-admin-token',
-    'security.md#rotate-a-token',
+    '../changelog.md#versions-before-08',
     'backup.md#if-a-restore-is-interrupted',
+    'backup.md#monitor-it',
     'backup.md#schedule-backups',
+    'cluster.md#change-labels',
     'cluster.md#leader-placement',
+    'cluster.md#leader-zones',
+    'cluster.md#partitions',
+    'cluster.md#when-a-change-waits',
+    'kubernetes.md#grow',
     'monitoring.md#alerts-and-dashboard',
+    'monitoring.md#fault-tolerance',
+    'monitoring.md#unfit-nodes',
+    'recovery.md#a-link-is-broken',
     'recovery.md#a-node-is-down-or-not-ready',
     'recovery.md#a-partition-has-no-leader',
+    'recovery.md#a-scrub-is-overdue',
     'recovery.md#free-disk-space',
+    'recovery.md#nodes-have-lost-their-data',
     'recovery.md#quarantined-data',
     'recovery.md#recover-from-a-lost-majority',
     'recovery.md#requests-are-slow-or-fail',
     'recovery.md#restore-a-quarantined-majority',
+    'recovery.md#two-clusters-have-formed',
+    'security.md#enable-tokens-on-a-running-cluster',
+    'security.md#lost-admin-token',
     'security.md#move-a-running-cluster-to-tls',
     'security.md#renew-certificates',
+    'security.md#rotate-a-token',
     'security.md#rotate-the-ca',
+    'security.md#rotate-the-join-token',
+    'sizing.md#add-nodes-to-a-host',
+    'sizing.md#space-for-a-repair',
     'upgrade.md#restart-and-upgrade',
+    'upgrade.md#when-a-node-may-stop',
   ];
   expect(links.filter((link) => !resolves('README.md', `docs/operations/${link}`))).toEqual([]);
 });
