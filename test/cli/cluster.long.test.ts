@@ -123,7 +123,15 @@ describe('a plan', () => {
 });
 
 const nodes = [
-  { nodeId: 'n1', http: 'http://h:1', peer: 'h:2', labels: { zone: 'a' }, state: 'up', leads: 2, replicas: 3 },
+  {
+    nodeId: 'n1',
+    http: 'http://h:1',
+    peer: 'h:2',
+    labels: { rack: '7', zone: 'a' },
+    state: 'up',
+    leads: 2,
+    replicas: 3,
+  },
   { nodeId: 'node-22', http: 'http://h:3', peer: 'h:4', labels: {}, state: 'draining', leads: 0, replicas: 1 },
 ];
 const replicas = [
@@ -145,7 +153,7 @@ describe('the lists', () => {
     expect(ran).toMatchObject(done);
     expect(ran.stdout).toBe(
       'node     state     API         peer  leads  replicas  labels\n' +
-        'n1       up        http://h:1  h:2   2      3         zone=a\n' +
+        'n1       up        http://h:1  h:2   2      3         rack=7 zone=a\n' +
         'node-22  draining  http://h:3  h:4   0      1\n',
     );
     expect(JSON.parse((await flotilla(['node', 'ls', '--json'], cluster)).stdout)).toEqual(nodes);

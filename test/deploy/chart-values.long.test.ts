@@ -52,10 +52,9 @@ describe.skipIf(!hasHelm)('with Helm', () => {
     );
 
     test('give the same objects in a dependency', () => {
-      const values = '--set=db.image.tag=same,db.backup.enabled=true';
-      const renderWith = (dependency: string, ...flags: string[]) =>
-        render(['live', shopChart(dependency, { names: ['db'] }), values, ...flags]);
-      expectOnlyAdditions(renderWith(releasedAtThisVersion()), renderWith(chart, '--set=db.fullnameOverride=live'));
+      const values = '--set=db.image.tag=same,db.backup.enabled=true,db.fullnameOverride=live';
+      const renderWith = (dependency: string) => render(['live', shopChart(dependency, { names: ['db'] }), values]);
+      expectOnlyAdditions(renderWith(releasedAtThisVersion()), renderWith(chart));
     });
   });
 

@@ -20,8 +20,9 @@ describe.skipIf(!hasKubernetes)('on Kubernetes', () => {
     const { plane, shell, machines } = site;
     const awaitRollout = () => plane.run('kubectl rollout status statefulset/flotilla');
     const released = await plane.run(`git show ${newestRelease}:${manifest}`);
-    await shell.run(released.match(/(?<=^# {3})(?!.* apply ).*/gm)!.join('\n'));
+    await shell.run(released.match(/(?<=^# {3})(?!.* (apply |bootstrap;)).*/gm)!.join('\n'));
     await plane.run('kubectl apply -f -', released);
+    await shell.run(released.match(/(?<=^# {3}).* bootstrap;.*/m)![0]);
     await awaitRollout();
     await shell.run(
       `export FLOTILLA_SERVER=${site.url} FLOTILLA_CA=cluster/ca.pem FLOTILLA_TOKEN_FILE=cluster/admin.token`,

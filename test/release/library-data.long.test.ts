@@ -1,6 +1,7 @@
 /** The libraries continue with what a release has stored (see `support/record-libraries.js`). */
 import Keyv6 from 'keyv-6';
 import { describe, expect, test } from 'vitest';
+import { FlotillaRateLimitStore } from '../../src/libraries/adapters/express-rate-limit.ts';
 import { KeyvFlotilla } from '../../src/libraries/adapters/keyv.ts';
 import { collection } from '../../src/libraries/collections/collection.ts';
 import type { Store } from '../../src/client/connect.ts';
@@ -8,7 +9,18 @@ import { queue } from '../../src/libraries/queue/queue.ts';
 import { all } from '../client/support/intercepted.ts';
 import { work } from '../libraries/queue/queue-workers.ts';
 import { releasesFrom } from './support/builds.js';
-import { albumRecords, albumsDefinition, deadIds, postsDefinition, schedules } from './support/record-libraries.js';
+import {
+  albumRecords,
+  albumsDefinition,
+  deadIds,
+  handlesDefinition,
+  lifeMs,
+  longKey,
+  postsDefinition,
+  schedules,
+  taskRecords,
+  tasksDefinition,
+} from './support/record-libraries.js';
 import { openRecorded, useRecordedStore } from './support/recorded-store.ts';
 
 const idsOf = (items: readonly { id: string }[]) => items.map(({ id }) => id);
@@ -152,5 +164,50 @@ describe.each(releasesFrom('bb443d0b'))('%s', (commit) => {
 
   test('the shared store has the feature level at which it was created', async () => {
     expect(await store.cluster.upgradeStatus()).toMatchObject({ activeLevel: 6 });
+  });
+});
+
+describe.each(releasesFrom('7a82ec71'))('%s', (commit) => {
+  let store: Store;
+  useRecordedStore(commit, (opened) => (store = opened));
+
+  test('the value of a commit is the result of a job whose handler was killed after it', async () => {
+    expect(await store.count('committed/results/')).toBe(1);
+    expect(await queue(store, 'committed', { keepFor: '1h' }).result('pending')).toBe('provisional');
+  });
+
+  test('records that lack a field of their indexes can be read and completed, and no released entry stays', async () => {
+    const tasks = collection(store, 'tasks', tasksDefinition);
+    expect(Object.fromEntries((await all(tasks.list())).map(({ id, value }) => [id, value]))).toEqual(taskRecords);
+    await expect(tasks.update('undated', { due: 1 })).rejects.toMatchObject({ code: 'duplicate' });
+    await tasks.update('undated', { due: 2 });
+    expect(idsOf(await all(tasks.by('ownerDue').list({ equals: 'ada', gte: 1 })))).toEqual(['dated', 'undated']);
+    for (const id of Object.keys(taskRecords)) await tasks.delete(id);
+    expect([await store.count('tasks/unique/'), await store.count('tasks/index/')]).toEqual([0, 0]);
+  });
+
+  test('a unique index that was only announced binds every writer, and can be built', async () => {
+    expect((await all(store.scan('handles/builds/'))).map(({ text }) => text())).toEqual(['{"built":false}']);
+    const undeclared = collection(store, 'handles', { schema: handlesDefinition.schema });
+    await expect(undeclared.insert('twin', { handle: 'newer' })).rejects.toMatchObject({ code: 'duplicate' });
+    const handles = collection(store, 'handles', handlesDefinition);
+    await expect(handles.by('handle').get('older')).rejects.toMatchObject({ code: 'index_not_built' });
+    await handles.buildIndexes();
+    expect(idsOf(await all(handles.by('handle').list()))).toEqual(['newer', 'older']);
+  });
+
+  test('Keyv finds and lists a key that is stored under its hash', async () => {
+    const cache = new Keyv6(new KeyvFlotilla(store.namespace('hashed/')), { namespace: 'cache' });
+    expect(await cache.get(longKey)).toBe('long');
+    expect(await all(cache.iterator())).toEqual([[longKey, 'long']]);
+  });
+
+  test.each([
+    [lifeMs, 2],
+    [lifeMs - 1, 3],
+  ])('a rate limiter with a window of %i ms continues its own count', async (windowMs, totalHits) => {
+    const limits = new FlotillaRateLimitStore(store, { prefix: 'windows/' });
+    limits.init({ windowMs });
+    expect(await limits.increment('client')).toMatchObject({ totalHits });
   });
 });

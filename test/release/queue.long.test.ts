@@ -1,7 +1,6 @@
 /** One queue with the workers and producers of today and of the newest release. */
 import { fork, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { connect, type Store } from '../../src/client/connect.ts';
@@ -59,23 +58,6 @@ test(
     expect([leftovers, under('order/').size > 0, under('jobs/jobs/').size]).toEqual([[], true, 1]);
   },
 );
-
-test('a replacement waits for the slot of a slow handler, as in the release', async () => {
-  const { cluster, store } = await start({ nodes: 1, partitions: 1 });
-  for (const jobs of [await releasedQueue(cluster.nodes[0]!.url), queue<number>(store, 'q')]) {
-    const ended: number[] = [];
-    await jobs.add(1, { id: 'x' });
-    const { started, worker } = work(jobs, async ({ data, signal }) => {
-      if (data === 1) await once(signal, 'abort').then(() => sleep(3000));
-      ended.push(data);
-    });
-    await started();
-    await jobs.add(2, { id: 'x', replace: true });
-    await started(2);
-    await worker.stop();
-    expect(ended).toEqual([1, 2]);
-  }
-});
 
 describe.each(bothBuilds)('on a $name node', ({ build }) => {
   test.each(['released', 'current'])(

@@ -8,17 +8,7 @@ import { recordedFacts, surfaces } from './support/surface.js';
 import { typeChanges } from './support/type-changes.ts';
 
 /** Released facts that no longer hold. The changelog has the upgrade step of each. */
-const changedOnPurpose = new Set([
-  'routing = "redirect"',
-  'limits.loopLagMsMax = 250',
-  'limits.loopLagMsMax FLOTILLA_LIMITS_LOOP_LAG_MS_MAX integer',
-  'raft.rangeReadsMax = 64',
-  'raft.rangeReadsMax FLOTILLA_RAFT_RANGE_READS_MAX integer',
-  'scrub.timeoutMs = 3600000',
-  'scrub.timeoutMs FLOTILLA_SCRUB_TIMEOUT_MS integer',
-  'watch.sharedQuestionMs = 100',
-  'watch.sharedQuestionMs FLOTILLA_WATCH_SHARED_QUESTION_MS integer',
-]);
+const changedOnPurpose = new Set<string>([]);
 
 test.each(Object.entries(surfaces))('nothing released is missing: %s', async (name, describe) => {
   const current = new Set(await describe(workingTree));

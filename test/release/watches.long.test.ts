@@ -77,7 +77,7 @@ test('every node delivers each event once while other ranges come and go, and re
   }
 }, 300_000);
 
-test('mirrors and commands work through a rolling upgrade, and get whole transactions after it', async () => {
+test('mirrors and commands get whole transactions throughout a rolling upgrade', async () => {
   const { cluster, client, urls } = await startReleased(release, 3, { settings });
   const store = connect(urls, { timeoutMs: 60_000 });
   const releasedStore = client.connect(urls, { timeoutMs: 60_000 });
@@ -86,33 +86,28 @@ test('mirrors and commands work through a rolling upgrade, and get whole transac
   const releasedMirror = await releasedStore.mirror('bank/');
   const from = await store.watchCursor('pair/', { transactions: true });
   const printKeys = `
-    const { FLOTILLA_EVENT_KEY: key } = process.env;
-    console.log(key ?? JSON.parse(fs.readFileSync(0)).data.changes.map(({ data }) => data.key).sort().join(' '));`;
+    console.log(JSON.parse(fs.readFileSync(0)).data.changes.map(({ data }) => data.key).sort().join(' '));`;
   const words = ['watch', 'pair/', '--from', from, '--server', urls.join(), '--', process.execPath, '-e', printKeys];
   const command = start(words);
   onTestFinished(() => void command.child.kill('SIGKILL'));
 
+  const totals = [mirror, releasedMirror].map(watchTotals);
   const transfers = startTransfers(store, 4);
   const written: string[] = [];
   const expectProgress = async (): Promise<void> => {
     const keys = ['a', 'b'].map((name) => `pair/${written.length}/${name}`);
     await store.txn({ then: keys.map((key) => ({ op: 'put', key, value: '' })) });
-    written.push(...keys);
+    written.push(`${keys.join(' ')}\n`);
     for (const one of [mirror, releasedMirror]) await transfers.advance(one);
     await expectSynced(mirror, transfers.receipts);
-    const handled = () => ({ keys: command.stdout().trim().split(/\s/).sort(), stderr: command.stderr() });
-    await expect.poll(handled).toEqual({ keys: written.toSorted(), stderr: '' });
+    await expect.poll(() => [command.stdout(), command.stderr()]).toEqual([written.join(''), '']);
   };
   await expectProgress();
   const replace = replacer(cluster, expectProgress);
   for (const member of cluster.nodes) await replace(member, workingTree);
 
-  const totals = watchTotals(mirror);
-  const runs = command.stdout();
-  await expectProgress();
   await transfers.stop();
-  expect(totals).toEqual(new Set([0]));
-  expect(command.stdout()).toBe(`${runs}${written.slice(-2).join(' ')}\n`);
+  expect(totals).toEqual([new Set([0]), new Set([0])]);
   await mirror.sync();
   await expect.poll(() => [releasedMirror.size, totalOf(releasedMirror)]).toEqual([mirror.size, 0]);
 }, 300_000);

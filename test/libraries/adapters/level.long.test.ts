@@ -36,6 +36,15 @@ async function expectError(promise: Promise<unknown>, code: string, cause: objec
   await expect(promise).rejects.toHaveProperty('cause', expect.any(FlotillaError));
 }
 
+it('lists more keys than its first page has from a node with a low limit for pages', async () => {
+  const limited = await startCluster({ nodes: 1, partitions: 1, settings: { limits: { scanKeysMax: 500 } } });
+  onTestFinished(() => limited.close());
+  const db = new FlotillaLevel(limited.nodes[0]!.url, { namespace: 'level', timeoutMs: 30_000 });
+  onTestFinished(() => db.close());
+  await db.batch(puts(numbered(101)));
+  expect(await Array.fromAsync(db.keys())).toEqual(numbered(101));
+});
+
 describe('namespaces', () => {
   it('do not overlap, and keep any keys in one atomic batch', async () => {
     const names = ['a', 'ab', 'a/', 'a/b', 'a0', '/', ' ', '..', '%7D', 'ä', 'n'.repeat(255)];

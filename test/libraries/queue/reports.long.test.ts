@@ -1,5 +1,7 @@
 /** What a worker tells the application about the end of a job. */
 import { randomUUID } from 'node:crypto';
+import { once } from 'node:events';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { FlotillaError, type Lease, type Store, type Transaction } from '../../../src/client/connect.ts';
 import { queue, type FailedJob, type Job, type WorkOptions } from '../../../src/libraries/queue/queue.ts';
@@ -245,6 +247,20 @@ it('reports a commit that is called after its handler has returned', async () =>
   void runs[0]!.commit((tx) => tx.set('k', ''));
   const refusal = { code: 'invalid_argument', message: expect.stringContaining('Await') as string };
   await expect.poll(() => errors).toMatchObject([refusal]);
+});
+
+it('a replacement waits for the slot of a handler that is slow to stop', async () => {
+  const jobs = through();
+  const ended: number[] = [];
+  const { started, worker } = work(jobs, async ({ data, signal }) => {
+    if (data === 1) await once(signal, 'abort').then(() => sleep(3000));
+    ended.push(data);
+  });
+  await started();
+  await jobs.add(2, { id: 'x', replace: true });
+  await started(2);
+  await worker.stop();
+  expect(ended).toEqual([1, 2]);
 });
 
 describe('a handler that hangs', () => {

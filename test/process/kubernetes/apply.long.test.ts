@@ -116,12 +116,14 @@ describe.skipIf(!hasKubernetes)('on three machines without zones', () => {
   });
 
   test('a released dependency that has the name of the application upgrades, and is not renamed by mistake', async () => {
-    await plane.run(`helm -n same install shop ${shopChart(releasedChart())} --create-namespace`);
+    await plane.run(
+      `helm -n same install shop ${shopChart(releasedChart())} --create-namespace --set flotilla.fullnameOverride=shop`,
+    );
     const upgrade = `helm -n same upgrade shop ${shopChart(chart)}`;
     // Both charts define the Service, and either may be applied last.
     const identities = () => identitiesIn('same', 'statefulsets,pvc');
     const before = await identities();
-    await expect(plane.run(upgrade)).rejects.toThrow('set flotilla.fullnameOverride=shop ');
+    await expect(plane.run(`${upgrade} --reset-values`)).rejects.toThrow('set flotilla.fullnameOverride=shop ');
     await plane.run(`${upgrade} --set flotilla.fullnameOverride=shop`);
     expect(await identities()).toEqual(before);
     await plane.run('kubectl -n same wait statefulset/shop --for jsonpath={.status.observedGeneration}=2 --timeout 4m');
@@ -169,18 +171,8 @@ describe.skipIf(!hasKubernetes)('on three machines without zones', () => {
       await helm('rollback db');
       expect(await identitiesIn(name)).toEqual(before);
       expect(await zone()).toBe(zoneBefore);
-      expect(await read('services', '..appProtocol')).toBe('');
     },
   );
-
-  test('a variable that the released chart has repeated keeps its value in an upgrade', async () => {
-    const flags = '--server-side=false --set extraEnv.FLOTILLA_LABELS_ZONE=a';
-    await plane.run(`helm -n repeated install db ${releasedChart()} --create-namespace ${flags}`);
-    await plane.run(`helm -n repeated upgrade db ${chart} ${flags}`);
-    const text = await plane.run('kubectl -n repeated get statefulset/db -o jsonpath={..env}');
-    const zone = (JSON.parse(text) as Container['env']).findLast(({ name }) => name === 'FLOTILLA_LABELS_ZONE');
-    expect(zone).toEqual({ name: 'FLOTILLA_LABELS_ZONE', value: 'a' });
-  });
 
   test('an upgrade removes no node that has not been drained', async () => {
     await plane.run(`helm -n shrink install db ${chart} --create-namespace --set nodes=5`);

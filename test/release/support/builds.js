@@ -32,11 +32,12 @@ export const releases = [
   'bb443d0b',
   'b23f8b3b',
   'df280dc3',
+  '7a82ec71',
 ];
 
 /** The only release with which the tests compare programs, surfaces and mixed clusters. */
 export const newestRelease = releases[releases.length - 1];
-export const newestVersion = '0.8.0';
+export const newestVersion = '0.9.0';
 
 /** Version 0.7. It stays buildable, so that a test can show how nodes treat a version that is too old. */
 export const unsupportedRelease = 'b23f8b3b';

@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { expect, onTestFinished, vi } from 'vitest';
 import { releasedChart } from '../../deploy/support/charts.ts';
-import { bootstrapStep, Site } from '../../process/kubernetes/support/site.ts';
+import { Site } from '../../process/kubernetes/support/site.ts';
 import { ManualPage } from '../../process/support/page-shell.ts';
 import { newestVersion } from './builds.js';
 
@@ -13,8 +13,7 @@ export async function installReleasedChart(build: string, values: string): Promi
   const site = new Site({ [`flotilla:${newestVersion}`]: join(build, 'dist/flotilla.js') });
   onTestFinished(() => site.close());
   await site.start();
-  // Those nodes bootstrap by themselves.
-  const install = page.block('Install').replace(bootstrapStep, '');
+  const install = page.block('Install');
   await site.shell.run(install.replace('config/deploy/helm', `${releasedChart()} --set '${values}'`));
   await site.shell.run(page.block('Connect'));
   // The Service gets its endpoints after the pods are ready.

@@ -1,9 +1,11 @@
 /** Starts the working tree on the data directories that `record.js` recorded for a release. */
 import { execFileSync } from 'node:child_process';
+import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { connect, type BatchOperation, type Store } from '../../../src/client/connect.ts';
 import { launch, recordedFile, workingTree } from './builds.js';
 
@@ -31,6 +33,16 @@ export function readRecording(commit: string) {
   return JSON.parse(readFileSync(recordedFile(commit, 'data.json'), 'utf8')) as Recording;
 }
 
+/** Recordings share their ports, and test files run at once. So a suite first holds the port below its own, as a lock. */
+function lockPortsFrom(port: number): Promise<Server> {
+  const listen = async () => {
+    const server = createServer().listen(port - 1, '127.0.0.1');
+    await once(server, 'listening');
+    return server;
+  };
+  return vi.waitFor(listen, { timeout: 240_000, interval: 100 });
+}
+
 /** Runs the cluster for the tests of the calling suite. */
 export function useRecordedCluster(commit: string) {
   const { configs, tokens } = readRecording(commit);
@@ -38,8 +50,10 @@ export function useRecordedCluster(commit: string) {
   const urls = configs.map(({ http }) => `http://127.0.0.1:${http.port}`);
   const store = connect(urls, { timeoutMs: 30_000, ...(tokens && { token: tokens.admin }) });
   let launched: Awaited<ReturnType<typeof launch>>[] = [];
+  let lock: Server | undefined;
 
   beforeAll(async () => {
+    lock = await lockPortsFrom(configs[0]!.http.port);
     execFileSync('tar', ['-xzf', recordedFile(commit, 'data.tar.gz'), '-C', directory]);
     // With the recording's ten entries, a few elections would compact the log behind its watch cursor.
     const raft = { logKeepEntries: 1000 };
@@ -50,6 +64,7 @@ export function useRecordedCluster(commit: string) {
   afterAll(async () => {
     await store.close();
     await Promise.all(launched.map(({ node }) => node.kill()));
+    lock?.close();
     rmSync(directory, { recursive: true });
   });
 

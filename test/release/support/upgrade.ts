@@ -103,12 +103,3 @@ export async function splitAt(store: Store, partition: number, { nodeId }: TestN
   await expect.poll(begin, patience).toBeDefined();
   await expect.poll(() => store.cluster.partitioning(), patience).toMatchObject({ count: count + 1, splits: [] });
 }
-
-/** Doubles the number of partitions, while the clients keep writing. */
-export async function splitAll(store: Store, keepWriting: () => Promise<unknown>) {
-  const count = 2 * (await store.cluster.partitioning()).count;
-  await store.cluster.setPartitions({ count });
-  await keepWriting();
-  await expect.poll(() => store.cluster.partitioning(), { timeout: 120_000 }).toMatchObject({ count, splits: [] });
-  await keepWriting();
-}
