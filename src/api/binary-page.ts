@@ -9,7 +9,7 @@
  *       u64 expiry time | u64 TTL | u8 leased | key | value | content type
  * ```
  */
-import { readU32, readU64, viewOf, writeBytes, writeU32, writeU64 } from '../base/bytes.ts';
+import { readU32, readU64, writeU32, writeU64 } from '../base/bytes.ts';
 import type { ResponseBody } from './schemas.ts';
 
 export const binaryPageType = 'application/vnd.flotilla.page';
@@ -52,7 +52,7 @@ export function encodeBinaryPage(fields: object, items: readonly BinaryItem<Uint
     length += itemHeadBytes + key.length + value.length + bytesOfType(contentType);
   }
   const body = Buffer.allocUnsafe(length);
-  writeBytes(body, json, writeU32(body, json.length, 0));
+  body.set(json, writeU32(body, json.length, 0));
   let at = writeU32(body, items.length, 4 + json.length);
   for (const item of items) at = writeItem(body, at, item);
   return body;
@@ -71,8 +71,8 @@ function writeItem(body: Buffer, at: number, item: BinaryItem<Uint8Array>): numb
   body[at + Field.leased] = Number(item.leased);
   const valueAt = at + itemHeadBytes + key.length;
   const typeAt = valueAt + value.length;
-  writeBytes(body, key, at + itemHeadBytes);
-  writeBytes(body, value, valueAt);
+  body.set(key, at + itemHeadBytes);
+  body.set(value, valueAt);
   if (typeBytes > 0) body.write(contentType, typeAt);
   return typeAt + typeBytes;
 }
@@ -85,7 +85,7 @@ function bytesOfType(contentType: string): number {
 export function decodeBinaryPage(body: Buffer): BinaryPage | undefined {
   try {
     let at = 4 + readU32(body, 0);
-    const fields: unknown = JSON.parse(viewOf(body, 4, at).toString());
+    const fields: unknown = JSON.parse(body.subarray(4, at).toString());
     const count = readU32(body, at);
     const items: BinaryItem[] = [];
     for (at += 4; items.length < count;) at = readItem(body, at, items);
@@ -103,9 +103,9 @@ function readItem(body: Buffer, at: number, items: BinaryItem[]): number {
   const typeAt = valueAt + readU32(body, at + Field.valueBytes);
   const end = typeAt + readU32(body, at + Field.typeBytes);
   items.push({
-    key: viewOf(body, keyAt, valueAt),
-    value: viewOf(body, valueAt, typeAt),
-    contentType: end === typeAt ? '' : viewOf(body, typeAt, end).toString(),
+    key: body.subarray(keyAt, valueAt),
+    value: body.subarray(valueAt, typeAt),
+    contentType: end === typeAt ? '' : body.subarray(typeAt, end).toString(),
     generation: readU32(body, at + Field.generation),
     revision: readU64(body, at + Field.revision),
     expiresAtMs: readU64(body, at + Field.expiresAt),

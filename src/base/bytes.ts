@@ -2,52 +2,9 @@
  * Fixed-width unsigned integers. All formats use big-endian, so that encoded keys sort numerically. 64-bit fields hold
  * JavaScript's safe integers, 0 to 2^53 - 1. A larger value on disk or on the wire is corruption.
  *
- * These functions replace Buffer's methods on the write path. In Node 20, V8's background optimizer cannot rule out
- * that a method name is an array index, so `bytes.subarray(...)` is looked up on every call, as are many calls within
- * Node's own methods. Measured: a view takes 65 ns instead of 145, a 20-byte copy 115 instead of 205, and a 32-bit
- * field 5 instead of 14.
+ * Buffer's own methods take half as long again for a 32-bit field, and need a BigInt for a 64-bit one.
  */
 const TWO_32 = 0x1_0000_0000;
-
-/** Members of the prototype that all typed arrays share. */
-const typedArray = Object.getOwnPropertyDescriptors(Object.getPrototypeOf(Uint8Array.prototype)) as unknown as {
-  readonly buffer: { readonly get: (this: Uint8Array) => ArrayBufferLike };
-  readonly byteOffset: { readonly get: (this: Uint8Array) => number };
-  readonly set: { readonly value: (this: Uint8Array, source: Uint8Array, offset: number) => void };
-};
-const bufferOf = typedArray.buffer.get;
-const byteOffsetOf = typedArray.byteOffset.get;
-const set = typedArray.set.value;
-const View = viewConstructor();
-type ViewConstructor = new (memory: ArrayBufferLike, byteOffset: number, length: number) => Buffer;
-
-/** Node's internal Buffer class, which is undocumented, if it makes views as expected. Otherwise `Buffer.from`. */
-function viewConstructor(): ViewConstructor {
-  try {
-    const Internal = Reflect.get(Buffer, Symbol.species) as ViewConstructor;
-    const memory = new ArrayBuffer(4);
-    const view = new Internal(memory, 1, 2);
-    if (Buffer.isBuffer(view) && view.buffer === memory && view.byteOffset === 1 && view.length === 2) return Internal;
-  } catch {
-    // It is missing, or takes other arguments.
-  }
-  // With `new`, a function that returns an object yields that object.
-  return function (memory: ArrayBufferLike, byteOffset: number, length: number): Buffer {
-    return Buffer.from(memory, byteOffset, length);
-  } as unknown as ViewConstructor;
-}
-
-/** Like `subarray`, but throws a RangeError instead of clamping the range. */
-export function viewOf(bytes: Buffer, from: number, to: number): Buffer {
-  // The underlying ArrayBuffer may hold unrelated data on either side.
-  expectWithin(bytes, from, to);
-  return new View(bufferOf.call(bytes), byteOffsetOf.call(bytes) + from, to - from);
-}
-
-/** Copies `source` to `offset`. Throws a RangeError if it does not fit. */
-export function writeBytes(bytes: Buffer, source: Uint8Array, offset: number): void {
-  set.call(bytes, source, offset);
-}
 
 /** Returns the end offset. Like the functions below, throws a RangeError for a value or offset that is out of range. */
 export function writeU16(bytes: Buffer, value: number, offset: number): number {
@@ -141,14 +98,14 @@ export function asBuffer(bytes: Uint8Array): Buffer {
 /** Like `Buffer.from`. A small copy shares a page of Node's pool. */
 export function copyOfBytes(bytes: Uint8Array): Buffer {
   const copy = Buffer.allocUnsafe(bytes.length);
-  writeBytes(copy, bytes, 0);
+  copy.set(bytes);
   return copy;
 }
 
 /** The lowest key above `key`. */
 export function successor(key: Uint8Array): Buffer {
   const next = Buffer.allocUnsafe(key.length + 1);
-  writeBytes(next, key, 0);
+  next.set(key);
   next[key.length] = 0;
   return next;
 }

@@ -1,5 +1,5 @@
-import { describe, expect, onTestFinished, test } from 'vitest';
-import { readU16, readU32, readU64, viewOf, writeBytes, writeU16, writeU32, writeU64 } from '../../src/base/bytes.ts';
+import { describe, expect, test } from 'vitest';
+import { readU16, readU32, readU64, writeU16, writeU32, writeU64 } from '../../src/base/bytes.ts';
 
 const widths = [
   { name: '16 bits', bytes: 2, max: 0xffff, write: writeU16, read: readU16 },
@@ -30,47 +30,4 @@ describe.each(widths)('a field of $name', ({ bytes: width, max, write, read }) =
       expect(() => read(bytes, offset)).toThrow(RangeError);
     }
   });
-});
-
-test('a view is a Buffer over the same memory, and never exceeds its source', () => {
-  const bytes = Buffer.from('0123456789').subarray(2, 8);
-  const view = viewOf(bytes, 1, 4);
-  expect(Buffer.isBuffer(view)).toBe(true);
-  expect(view.toString()).toBe('345');
-  view[0] = 0x78;
-  expect(bytes.toString()).toBe('2x4567');
-  expect(viewOf(bytes, 6, 6)).toHaveLength(0);
-  for (const [from, to] of [
-    [0, 7],
-    [-1, 2],
-    [3, 2],
-    [7, 7],
-    [0, NaN],
-  ] as const) {
-    expect(() => viewOf(bytes, from, to), `${from} to ${to}`).toThrow(RangeError);
-  }
-});
-
-test('bytes are copied only if all of them fit', () => {
-  const bytes = Buffer.from('abcdef');
-  writeBytes(bytes, Buffer.from('XY'), 4);
-  expect(bytes.toString()).toBe('abcdXY');
-  expect(() => writeBytes(bytes, Buffer.from('12'), 5)).toThrow(RangeError);
-  expect(bytes.toString()).toBe('abcdXY');
-});
-
-test.each([
-  ['missing', undefined],
-  ['different', Uint8Array],
-])("makes views when Node's internal Buffer class is %s", async (name, value) => {
-  const original = Object.getOwnPropertyDescriptor(Buffer, Symbol.species)!;
-  onTestFinished(() => void Object.defineProperty(Buffer, Symbol.species, original));
-  Object.defineProperty(Buffer, Symbol.species, { value });
-  // The query makes the module load again.
-  const path = `../../src/base/bytes.ts?${name}`;
-  const reloaded = (await import(path)) as typeof import('../../src/base/bytes.ts');
-  const bytes = Buffer.from('abcd');
-  const view = reloaded.viewOf(bytes, 1, 3);
-  bytes.write('X', 1);
-  expect(view.toString()).toBe('Xc');
 });

@@ -3,7 +3,6 @@ import { isUtf8 } from 'node:buffer';
 import { decodeBinaryPage } from '../../api/binary-page.ts';
 import { formatETag } from '../../api/etag.ts';
 import { unpooledCopy } from '../../base/buffer-pool.ts';
-import { viewOf } from '../../base/bytes.ts';
 import type { KeySpace } from '../keys/key-space.ts';
 import { unexpectedPage } from '../keys/page-items.ts';
 import { contentOf, withJson } from '../keys/values.ts';
@@ -26,7 +25,7 @@ export function listedPageOf(data: unknown, keys: KeySpace): ListedPage {
   const named = page.items.filter(({ key }) => key.length > prefixBytes);
   const entries = named.map((item) => {
     const { value, revision } = item;
-    const bytes = viewOf(item.key, prefixBytes, item.key.length);
+    const bytes = item.key.subarray(prefixBytes);
     const keyText = bytes.toString();
     // Decoding replaces every invalid sequence with this character.
     const key = !keyText.includes('\ufffd') || isUtf8(bytes) ? keyText : bytes;

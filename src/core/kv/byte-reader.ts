@@ -1,5 +1,5 @@
 /** A sequential, bounds-checked reader for encoded commands. */
-import { readU16, readU32, readU64, viewOf } from '../../base/bytes.ts';
+import { readU16, readU32, readU64 } from '../../base/bytes.ts';
 
 /** An unknown encoding. Entries are checksummed, so a newer build must have written it. The replica stops. */
 export class CommandFormatError extends Error {
@@ -58,7 +58,7 @@ export class ByteReader {
   /** A view of the next `length` bytes. */
   bytes(length: number): Buffer {
     const at = this.#move(length);
-    return viewOf(this.#bytes, at, at + length);
+    return this.#bytes.subarray(at, at + length);
   }
 
   /** The next `length` bytes as UTF-8. */

@@ -19,7 +19,7 @@
  *
  * Version 2 is written only for a computed value, so a node without such commands in its log can still be downgraded.
  */
-import { asBuffer, writeBytes, writeU16, writeU32 } from '../../base/bytes.ts';
+import { asBuffer, writeU16, writeU32 } from '../../base/bytes.ts';
 import { ByteReader, CommandFormatError } from './byte-reader.ts';
 import { decodeCommand, type DecodedCommand } from './command.ts';
 import type { Operation } from './commands/operation.ts';
@@ -168,7 +168,7 @@ function encode(changes: readonly RecordedChange[], prepared: Version | undefine
     if (change.type !== 'computed') continue;
     const contentTypeBytes = kept.write(change.contentType, at + 2);
     at = writeU32(kept, change.value.length, writeU16(kept, contentTypeBytes, at) + contentTypeBytes);
-    writeBytes(kept, change.value, at);
+    kept.set(change.value, at);
     at += change.value.length;
   }
   return kept;

@@ -6,7 +6,7 @@
  * session  u8 255 | u64 log time | u32 sequence number | to the end: u16 position | digest | u32 length | result
  * ```
  */
-import { writeBytes, writeU16, writeU32, writeU64 } from '../../base/bytes.ts';
+import { writeU16, writeU32, writeU64 } from '../../base/bytes.ts';
 import type { ByteReader } from './byte-reader.ts';
 import { dedupDigestBytes } from './idempotency.ts';
 import { decodeResult, resultBytes, writeResult } from './result-codec.ts';
@@ -28,7 +28,7 @@ export function readIdempotencyRecord(fields: ByteReader): IdempotencyRecord {
 function encodeRemembered({ at, digest, result }: RememberedResult): Buffer {
   const fields = Buffer.allocUnsafe(8 + dedupDigestBytes + resultBytes(result));
   writeU64(fields, at, 0);
-  writeBytes(fields, digest, 8);
+  fields.set(digest, 8);
   writeResult(fields, 8 + dedupDigestBytes, result);
   return fields;
 }
@@ -41,7 +41,7 @@ function encodeSession({ at, sequence, results }: SessionRecord): Buffer {
   writeU64(fields, at, 1);
   let end = writeU32(fields, sequence, 9);
   for (const [position, { digest, result }] of results) {
-    writeBytes(fields, digest, writeU16(fields, position, end));
+    fields.set(digest, writeU16(fields, position, end));
     const start = end + 2 + dedupDigestBytes + 4;
     end = writeResult(fields, start, result);
     writeU32(fields, end - start, start - 4);

@@ -24,7 +24,7 @@
  * u8 name length | name | 16 bytes of the request's digest
  * ```
  */
-import { asBuffer, writeBytes } from '../../base/bytes.ts';
+import { asBuffer } from '../../base/bytes.ts';
 import { CommandFormatError, type ByteReader } from './byte-reader.ts';
 import type { EntryEffects } from './entry-effects.ts';
 import { findInSession, isSessionName, recordInSession } from './sessions.ts';
@@ -95,7 +95,7 @@ export function writeDedup(body: Buffer, at: number, { name, digest }: Dedup): n
     );
   }
   const digestAt = writeName(body, at, name);
-  writeBytes(body, digest, digestAt);
+  body.set(digest, digestAt);
   return digestAt + dedupDigestBytes;
 }
 
@@ -104,7 +104,7 @@ export function writeName(body: Buffer, at: number, name: RequestName): number {
     throw new CommandFormatError(`an idempotency key must not exceed ${requestNameBytesMax} bytes`);
   }
   body[at] = name.length;
-  writeBytes(body, name, at + 1);
+  body.set(name, at + 1);
   return at + 1 + name.length;
 }
 

@@ -11,7 +11,7 @@
  * the same                                                              if bit 2
  * ```
  */
-import { writeBytes, writeU16, writeU32, writeU64 } from '../../base/bytes.ts';
+import { writeU16, writeU32, writeU64 } from '../../base/bytes.ts';
 import { CommandFormatError, type ByteReader } from './byte-reader.ts';
 import type { Version } from './revision.ts';
 import { unconditional, type Conditions } from './types.ts';
@@ -67,7 +67,7 @@ export function readHead(reader: ByteReader, flags = reader.u8()): OperationHead
 
 export function writeKey(body: Buffer, at: number, key: Uint8Array): number {
   writeU16(body, key.length, at);
-  writeBytes(body, key, at + 2);
+  body.set(key, at + 2);
   return at + 2 + key.length;
 }
 

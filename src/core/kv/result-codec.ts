@@ -2,7 +2,7 @@
  * Encodes a command's result, which is stored for retries and sent between nodes. Integers are big-endian, and each
  * code documents its layout. `test/core/kv/result-codec.test.ts` has golden bytes.
  */
-import { writeBytes, writeU16, writeU32, writeU64 } from '../../base/bytes.ts';
+import { writeU16, writeU32, writeU64 } from '../../base/bytes.ts';
 import { ByteReader, CommandFormatError } from './byte-reader.ts';
 import { ByteWriter } from './byte-writer.ts';
 import { readDecision, writeDecision } from './intents.ts';
@@ -211,7 +211,7 @@ function writeRecord(bytes: Buffer, from: number, record: ValueRecord): number {
   const typeAt = expiresAt + 8;
   const typeBytes = record.contentType === '' ? 0 : bytes.write(record.contentType, typeAt + 2);
   const valueAt = writeU32(bytes, record.value.length, writeU16(bytes, typeBytes, typeAt) + typeBytes);
-  writeBytes(bytes, record.value, valueAt);
+  bytes.set(record.value, valueAt);
   return valueAt + record.value.length;
 }
 

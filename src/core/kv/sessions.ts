@@ -15,7 +15,7 @@
  * u8 0 | u48 issue time in ms | the rest of the session's identity | u32 sequence number | u16 position in the request
  * ```
  */
-import { asBuffer, readU16, readU32, viewOf } from '../../base/bytes.ts';
+import { asBuffer, readU16, readU32 } from '../../base/bytes.ts';
 import type { EntryEffects } from './entry-effects.ts';
 import type { RecordedResult, RequestName, SessionRecord, StateReader } from './types.ts';
 
@@ -56,7 +56,7 @@ export function issueTimeOf(name: RequestName): number {
 
 /** The name of the record that holds the result of a request. */
 export function recordNameOf(name: RequestName): RequestName {
-  return isSessionName(name) ? viewOf(asBuffer(name), 0, name.length - suffixBytes) : name;
+  return isSessionName(name) ? asBuffer(name).subarray(0, name.length - suffixBytes) : name;
 }
 
 /** The recorded result of a session's request, or undefined if it has certainly not been applied. */

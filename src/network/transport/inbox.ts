@@ -2,7 +2,7 @@
  * Splits received chunks into frames. A frame within one chunk is not copied, and is valid as long as that chunk. A
  * frame that spans chunks is copied once, into a new or pooled buffer.
  */
-import { readU32, viewOf, writeBytes } from '../../base/bytes.ts';
+import { readU32 } from '../../base/bytes.ts';
 import { crc32 } from '../../base/checksum.ts';
 import { assert } from '../../base/assert.ts';
 import type { FrameMemory } from './frame-memory.ts';
@@ -54,7 +54,7 @@ export class FrameInbox {
       }
       this.#headerFilled = 0;
       if (this.memory === undefined && this.#chunk.length - this.#at >= length) {
-        const body = viewOf(this.#chunk, this.#at, (this.#at += length));
+        const body = this.#chunk.subarray(this.#at, (this.#at += length));
         return this.#verified(body);
       }
       this.#body = (this.memory ?? this.#spare)?.lend(length) ?? Buffer.allocUnsafeSlow(length);
@@ -75,7 +75,7 @@ export class FrameInbox {
   /** Copies as much of the chunk as fits into `target`, starting at `filled`. */
   #copyTo(target: Buffer, filled: number): number {
     const copied = Math.min(target.length - filled, this.#chunk.length - this.#at);
-    if (copied > 0) writeBytes(target, viewOf(this.#chunk, this.#at, (this.#at += copied)), filled);
+    if (copied > 0) target.set(this.#chunk.subarray(this.#at, (this.#at += copied)), filled);
     if (this.#at === this.#chunk.length) {
       this.#chunk = nothing;
       this.#at = 0;

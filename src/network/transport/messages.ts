@@ -3,7 +3,7 @@
  * payload is a sequence of messages, with entry bodies unchanged. docs/internals/peer-protocol.md has the layouts.
  */
 import { assert, unreachable } from '../../base/assert.ts';
-import { writeBytes, writeU32, writeU64 } from '../../base/bytes.ts';
+import { writeU32, writeU64 } from '../../base/bytes.ts';
 import { appended, emptyList } from '../../base/lists.ts';
 import { EntryKind } from '../../core/raft/types.ts';
 import type { AppendEntriesRequest, Entry, LogIndex, Message, ReplicaId, Term } from '../../core/raft/types.ts';
@@ -173,7 +173,7 @@ function encodeAppendEntries(page: Buffer, at: number, message: AppendEntriesReq
     page[at + 8] = kind;
     writeU32(page, body.length, at + 9);
     at += entryHeaderBytes;
-    writeBytes(page, body, at);
+    page.set(body, at);
     at += body.length;
   }
   return at;

@@ -4,7 +4,7 @@
  * from. Ordinary pages are never reused, so a write in flight cannot be overwritten. A larger frame has a page to itself,
  * which may come from a pool. A frame's tail is not copied: the socket writes it from the caller's memory.
  */
-import { asBuffer, viewOf } from '../../base/bytes.ts';
+import { asBuffer } from '../../base/bytes.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { PeerMessage } from '../../core/ports/transport.ts';
 import type { FrameMemory } from './frame-memory.ts';
@@ -93,7 +93,7 @@ export class FrameOutbox {
   #cut(): void {
     this.#closeFrame();
     if (this.#end === this.#from) return;
-    this.#chunks.push(viewOf(this.#page, this.#from, this.#end));
+    this.#chunks.push(this.#page.subarray(this.#from, this.#end));
     this.#from = this.#end;
   }
 }

@@ -4,7 +4,7 @@
  *     u32 length | u32 crc32 of the next `length` bytes | u8 type | payload (length - 1 bytes)
  */
 import { crc32 } from '../../base/checksum.ts';
-import { readU16, readU32, readU64, viewOf, writeBytes, writeU32 } from '../../base/bytes.ts';
+import { readU16, readU32, readU64, writeU32 } from '../../base/bytes.ts';
 
 /** These numbers are sent, so they must never change. */
 export const FrameType = {
@@ -48,7 +48,7 @@ export interface FramePosition {
 export function sealFrame(page: Buffer, { start, end, type, tail }: FramePosition): void {
   const body = start + frameHeaderBytes;
   page[body] = type;
-  const checksum = crc32(viewOf(page, body, end));
+  const checksum = crc32(page.subarray(body, end));
   writeU32(page, end - body + (tail?.length ?? 0), start);
   writeU32(page, tail === undefined ? checksum : crc32(tail, checksum), start + 4);
 }
@@ -100,14 +100,14 @@ export class WireReader {
   /** A view: valid only while the frame is being handled. */
   view(length: number): Buffer {
     const at = this.#take(length);
-    return viewOf(this.#bytes, at, at + length);
+    return this.#bytes.subarray(at, at + length);
   }
 
   /** A copy, which outlives the frame. Small copies share pool pages, which `limitBufferPool` keeps at 8 KiB. */
   copy(length: number): Buffer {
     const bytes = this.view(length);
     const copy = Buffer.allocUnsafe(length);
-    writeBytes(copy, bytes, 0);
+    copy.set(bytes);
     return copy;
   }
 

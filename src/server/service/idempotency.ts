@@ -6,7 +6,6 @@
  */
 import { hash } from 'node:crypto';
 import { parseSessionKey } from '../../api/session-keys.ts';
-import { viewOf } from '../../base/bytes.ts';
 import { commandHeaderBytes, encodeCommand } from '../../core/kv/command.ts';
 import type { Operation } from '../../core/kv/commands/operation.ts';
 import { dedupDigestBytes } from '../../core/kv/idempotency.ts';
@@ -84,7 +83,7 @@ const scratch = Buffer.allocUnsafeSlow(256 * 1024);
 function bytesOf(request: Operation | TransactionCommand): Buffer {
   if (request.type === 'transaction') return encodeCommand(request).subarray(commandHeaderBytes);
   const length = anyOperation.bytes(request);
-  const bytes = length <= scratch.length ? viewOf(scratch, 0, length) : Buffer.allocUnsafe(length);
+  const bytes = length <= scratch.length ? scratch.subarray(0, length) : Buffer.allocUnsafe(length);
   anyOperation.write(bytes, 0, request);
   return bytes;
 }

@@ -4,7 +4,7 @@
  *
  * The kind numbers are stored on disk. Never change one, or reuse a retired one.
  */
-import { readU16, readU32, readU64, writeBytes, writeU32, writeU64 } from '../../base/bytes.ts';
+import { readU16, readU32, readU64, writeU32, writeU64 } from '../../base/bytes.ts';
 import type { LogIndex } from '../../core/raft/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import { StorageCorruption } from '../corruption.ts';
@@ -90,7 +90,7 @@ export const areaPrefixBytes = keyPrefixBytes + 1;
 export function areaKey(partition: PartitionId, area: Area, rest: Uint8Array): Buffer {
   const bytes = Buffer.allocUnsafe(keyPrefixBytes + rest.length);
   writeKeyPrefix(bytes, partition, areaKind(area));
-  writeBytes(bytes, rest, keyPrefixBytes);
+  bytes.set(rest, keyPrefixBytes);
   return bytes;
 }
 
@@ -102,7 +102,7 @@ export function writeValuePrefix(bytes: Buffer, partition: PartitionId, area: Ar
 export function valueKey(partition: PartitionId, area: Area, key: Uint8Array): Buffer {
   const bytes = Buffer.allocUnsafe(areaPrefixBytes + key.length);
   writeValuePrefix(bytes, partition, area);
-  writeBytes(bytes, key, areaPrefixBytes);
+  bytes.set(key, areaPrefixBytes);
   return bytes;
 }
 
@@ -128,8 +128,8 @@ export function writeNamedKey(
   name: Uint8Array,
 ): number {
   writeKeyPrefix(bytes, partition, areaKind(area));
-  writeBytes(bytes, prefix, keyPrefixBytes);
-  writeBytes(bytes, name, keyPrefixBytes + prefix.length);
+  bytes.set(prefix, keyPrefixBytes);
+  bytes.set(name, keyPrefixBytes + prefix.length);
   return namedKeyBytes(prefix, name);
 }
 
@@ -152,9 +152,9 @@ export function writeTimedKey(
   name: Uint8Array,
 ): number {
   writeKeyPrefix(bytes, place.partition, areaKind(place.area));
-  writeBytes(bytes, prefix, keyPrefixBytes);
+  bytes.set(prefix, keyPrefixBytes);
   writeU64(bytes, at, keyPrefixBytes + prefix.length);
-  writeBytes(bytes, name, keyPrefixBytes + prefix.length + 8);
+  bytes.set(name, keyPrefixBytes + prefix.length + 8);
   return timedKeyBytes(prefix, name);
 }
 
@@ -184,7 +184,7 @@ export function withinArea(key: Buffer): Buffer {
 /** The immediate successor of `key` in byte order. */
 export function successorKey(key: Uint8Array): Buffer {
   const bytes = Buffer.alloc(key.length + 1);
-  writeBytes(bytes, key, 0);
+  bytes.set(key);
   return bytes;
 }
 

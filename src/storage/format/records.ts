@@ -1,5 +1,5 @@
 /** The log database's records. `test/storage/format/records.test.ts` pins their bytes. */
-import { readU32, readU64, type Scratch, viewOf, writeBytes, writeU32, writeU64 } from '../../base/bytes.ts';
+import { readU32, readU64, type Scratch, writeU32, writeU64 } from '../../base/bytes.ts';
 import type { Entry, EntryKind, HardState, LogIndex, ReplicaId, Term } from '../../core/raft/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import {
@@ -70,7 +70,7 @@ export function encodeEntry(
   bytes[indexKeyBytes + 1] = entry.kind;
   writeU64(bytes, entry.term, indexKeyBytes + 2);
   writeU32(bytes, previousChecksum, indexKeyBytes + 10);
-  writeBytes(bytes, entry.body, indexKeyBytes + entryHeaderBytes);
+  bytes.set(entry.body, indexKeyBytes + entryHeaderBytes);
   return seal(bytes, indexKeyBytes, end);
 }
 
@@ -81,7 +81,7 @@ export function decodeEntry(key: Buffer, value: Buffer): ChainedEntry {
   const kind = value[1] as EntryKind;
   if (kind > 2) throw corruptRecord(partition, `log entry ${index}`, `has the unknown kind ${kind}`);
   const term = readU64(value, 2) as Term;
-  const body = viewOf(value, entryHeaderBytes, value.length - checksumBytes);
+  const body = value.subarray(entryHeaderBytes, value.length - checksumBytes);
   return { entry: { index, term, kind, body }, previousChecksum: readU32(value, 10), checksum };
 }
 

@@ -4,7 +4,7 @@
  * the bytes it covers are contiguous and take one `crc32` call.
  */
 import { crc32 } from '../../base/checksum.ts';
-import { readU32, readU64, type Scratch, viewOf, writeBytes, writeU32, writeU64 } from '../../base/bytes.ts';
+import { readU32, readU64, type Scratch, writeU32, writeU64 } from '../../base/bytes.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { TimePosition } from '../../core/ports/storage.ts';
 import { StorageCorruption } from '../corruption.ts';
@@ -32,18 +32,18 @@ export class EncodedRecord implements SealedBytes {
   /** Computes the checksum of the bytes before `end`, and writes it at `end`. */
   constructor(bytes: Buffer, keyBytes: number, end: number) {
     this.#bytes = bytes;
-    this.content = viewOf(bytes, 0, end);
+    this.content = bytes.subarray(0, end);
     this.keyBytes = keyBytes;
     this.checksum = crc32(this.content);
     writeU32(bytes, this.checksum, end);
   }
 
   get key(): Buffer {
-    return viewOf(this.#bytes, 0, this.keyBytes);
+    return this.#bytes.subarray(0, this.keyBytes);
   }
 
   get value(): Buffer {
-    return viewOf(this.#bytes, this.keyBytes, this.content.length + checksumBytes);
+    return this.#bytes.subarray(this.keyBytes, this.content.length + checksumBytes);
   }
 }
 
@@ -72,7 +72,7 @@ export function encodeNumbers(
   bytes[keyBytes] = recordVersion;
   const from = keyBytes + 1;
   for (let field = 0; field < fields.length; field += 1) writeU64(bytes, fields[field] as number, from + 8 * field);
-  writeBytes(bytes, body, from + 8 * fields.length);
+  bytes.set(body, from + 8 * fields.length);
   return seal(bytes, keyBytes, end);
 }
 
@@ -100,7 +100,7 @@ export function decodeNumbersAndBody(
   unseal(key, value, 1 + 8 * count, what, versionMax);
   const fields: number[] = [];
   for (let field = 0; field < count; field += 1) fields.push(readU64(value, 1 + 8 * field));
-  return { fields, body: viewOf(value, 1 + 8 * count, value.length - checksumBytes) };
+  return { fields, body: value.subarray(1 + 8 * count, value.length - checksumBytes) };
 }
 
 /** Returns the bytes added. */
@@ -127,7 +127,7 @@ export function unseal(
     throw corruptRecord(partition, what(), `is truncated: ${value.length} bytes`);
   const contentEnd = value.length - checksumBytes;
   const stored = readU32(value, contentEnd);
-  const computed = crc32(viewOf(value, 0, contentEnd), crc32(key));
+  const computed = crc32(value.subarray(0, contentEnd), crc32(key));
   if (stored !== computed) {
     throw corruptRecord(partition, what(), `is corrupt: checksum ${hex(computed)}, stored ${hex(stored)}`);
   }

@@ -1,14 +1,4 @@
-import {
-  readU16,
-  readU32,
-  readU64,
-  type Scratch,
-  viewOf,
-  writeBytes,
-  writeU16,
-  writeU32,
-  writeU64,
-} from '../../base/bytes.ts';
+import { readU16, readU32, readU64, type Scratch, writeU16, writeU32, writeU64 } from '../../base/bytes.ts';
 import type { ValueRecord } from '../../core/kv/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import { areaPrefixBytes, partitionOfKey, valuePrefix, writeValuePrefix, type Area } from './keys.ts';
@@ -40,7 +30,7 @@ export function encodeValue(
   const length = keyBytes + valueHeaderBytes + 8 + 2 + typeBytes + record.value.length + checksumBytes;
   const bytes = scratch.take(length);
   writeValuePrefix(bytes, partition, area);
-  writeBytes(bytes, userKey, areaPrefixBytes);
+  bytes.set(userKey, areaPrefixBytes);
   let offset = keyBytes;
   bytes[offset] = version;
   bytes[offset + 1] =
@@ -57,7 +47,7 @@ export function encodeValue(
     bytes.write(record.contentType, offset + 2, typeBytes, 'utf8');
     offset += 2 + typeBytes;
   }
-  writeBytes(bytes, record.value, offset);
+  bytes.set(record.value, offset);
   return seal(bytes, keyBytes, offset + record.value.length);
 }
 
@@ -65,8 +55,8 @@ export function encodeValue(
 export function sealUnder(scratch: Scratch, key: Buffer, value: Buffer): EncodedRecord {
   const end = key.length + value.length - checksumBytes;
   const bytes = scratch.take(end + checksumBytes);
-  writeBytes(bytes, key, 0);
-  writeBytes(bytes, viewOf(value, 0, value.length - checksumBytes), key.length);
+  bytes.set(key);
+  bytes.set(value.subarray(0, value.length - checksumBytes), key.length);
   return seal(bytes, key.length, end);
 }
 
@@ -97,7 +87,7 @@ export function decodeValue(key: Buffer, value: Buffer): ValueRecord {
     offset += 2 + typeBytes;
   }
   return {
-    value: viewOf(value, offset, contentEnd),
+    value: value.subarray(offset, contentEnd),
     contentType,
     revision: readU64(value, 2),
     generation: readU32(value, 10),

@@ -2,7 +2,6 @@
  * Reads values in key order by merging a database scan with the staged values, which take precedence. Both are captured
  * when the read starts, so it sees the state at one point in time.
  */
-import { viewOf } from '../../base/bytes.ts';
 import { keyHash } from '../../core/kv/key-hash.ts';
 import { afterFolder, afterKey, folderOf, isEmptyRange, isInFolder } from '../../core/kv/folders.ts';
 import {
@@ -52,7 +51,7 @@ export async function readRange(
   let last: Buffer | undefined;
   for await (const chunk of chunks) {
     for (const [storedKey, value] of chunk) {
-      const stored = viewOf(storedKey, areaPrefixBytes, storedKey.length);
+      const stored = storedKey.subarray(areaPrefixBytes);
       // A scan includes its upper bound, but a range does not.
       if (stored.length === range.to?.length && stored.equals(range.to)) continue;
       let isShadowed = false;

@@ -6,7 +6,7 @@
  * headers in the record keep the value of the previous batch. Each stored header therefore matches its group's stored
  * records.
  */
-import { type Scratch, viewOf } from '../../base/bytes.ts';
+import type { Scratch } from '../../base/bytes.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import { StorageCorruption } from '../corruption.ts';
 import type { DatabaseBatch, DatabaseReader } from '../database.ts';
@@ -60,7 +60,7 @@ export class StateHeaders {
       const { partitions, rows } = this.#record(number);
       bytes += putRecord(
         batch,
-        encodeStateHeaders(scratch, number, viewOf(rows, 0, partitions.length * headerRowBytes)),
+        encodeStateHeaders(scratch, number, rows.subarray(0, partitions.length * headerRowBytes)),
       );
     }
     this.#changed.clear();

@@ -9,7 +9,7 @@
  * slots in the index, and replaces the oldest key in it. With only two slots, a listing of keys that fill half of the
  * buffer would miss some on every page, and each miss would evict another of them.
  */
-import { copyOfBytes, viewOf, writeBytes } from '../../base/bytes.ts';
+import { copyOfBytes } from '../../base/bytes.ts';
 import type { RecordHeader, ValueRecord } from '../../core/kv/types.ts';
 import { cacheHash } from './cache-hash.ts';
 
@@ -49,7 +49,7 @@ export class ValueCache {
     const slot = this.#find(group, key, revision);
     if (slot < 0) return undefined;
     const from = this.#fields.getUint32(slot + Field.offset) + key.length;
-    const value = copyOfBytes(viewOf(this.#bytes, from, from + valueBytes));
+    const value = copyOfBytes(this.#bytes.subarray(from, from + valueBytes));
     const typeBytes = this.#fields.getUint16(slot + Field.typeBytes);
     const typeAt = from + valueBytes;
     const contentType = typeBytes === 0 ? '' : this.#bytes.toString('utf8', typeAt, typeAt + typeBytes);
@@ -70,8 +70,8 @@ export class ValueCache {
     const left = length - (this.#end % length);
     if (bytes > left) this.#end += left;
     const at = this.#end % length;
-    writeBytes(this.#bytes, key, at);
-    writeBytes(this.#bytes, value, at + key.length);
+    this.#bytes.set(key, at);
+    this.#bytes.set(value, at + key.length);
     if (typeBytes > 0) this.#bytes.write(contentType, at + key.length + value.length, typeBytes, 'utf8');
     const fields = this.#fields;
     fields.setFloat64(slot + Field.position, this.#end);

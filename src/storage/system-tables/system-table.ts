@@ -5,7 +5,7 @@
  * This module stores the rows of any table. `table-list.ts` lists the tables.
  */
 import { assert } from '../../base/assert.ts';
-import { type Scratch, viewOf, writeBytes } from '../../base/bytes.ts';
+import type { Scratch } from '../../base/bytes.ts';
 import { ByteReader, CommandFormatError } from '../../core/kv/byte-reader.ts';
 import type { TimePosition } from '../../core/ports/storage.ts';
 import {
@@ -112,7 +112,7 @@ export function encodeRow(
   const bytes = scratch.take(namedKeyBytes(prefix, name) + envelopeBytes + fields.length);
   const keyEnd = writeNamedKey(bytes, place, prefix, name);
   bytes[keyEnd] = version;
-  writeBytes(bytes, fields, keyEnd + 1);
+  bytes.set(fields, keyEnd + 1);
   return seal(bytes, keyEnd, keyEnd + 1 + fields.length);
 }
 
@@ -121,7 +121,7 @@ export function decodeRow<Row>(table: SystemTable<Row>, key: Buffer, value: Buff
   const what = (): string => `${table.name} record`;
   unseal(key, value, 1, what);
   try {
-    return table.decode(new ByteReader(viewOf(value, 1, value.length - checksumBytes)));
+    return table.decode(new ByteReader(value.subarray(1, value.length - checksumBytes)));
   } catch (error) {
     if (!(error instanceof CommandFormatError)) throw error;
     throw corruptRecord(partitionOfKey(key), what(), `cannot be decoded: ${error.message}`);

@@ -13,7 +13,7 @@
  * Each segment has a random salt, so neither a recycled file's old content nor a client's value passes for a frame.
  */
 import { crc32 } from '../../base/checksum.ts';
-import { readU32, readU64, viewOf, writeU32, writeU64 } from '../../base/bytes.ts';
+import { readU32, readU64, writeU32, writeU64 } from '../../base/bytes.ts';
 
 /** The disk's write unit. Direct I/O needs buffer addresses, offsets and lengths that are multiples of it. */
 export const blockBytes = 4096;
@@ -45,11 +45,11 @@ export function sealFrame(
   const from = at + frameHeaderBytes;
   const to = from + recordBytes;
   const end = wholeBlocks(to);
-  writeU32(bytes, crc32(viewOf(bytes, from, to)), at + 4);
+  writeU32(bytes, crc32(bytes.subarray(from, to)), at + 4);
   writeU32(bytes, recordBytes, at + 8);
   writeU64(bytes, number, at + 12);
   writeU64(bytes, oldestSegment, at + 20);
-  writeU32(bytes, crc32(viewOf(bytes, at + 4, from), salt), at);
+  writeU32(bytes, crc32(bytes.subarray(at + 4, from), salt), at);
   bytes.fill(0, to, end);
   return end;
 }
@@ -57,7 +57,7 @@ export function sealFrame(
 /** The frame header at `at`, if it is valid. The frame's records may be incomplete. */
 function readHeader(bytes: Buffer, at: number, salt: number): FrameHeader | undefined {
   if (at + frameHeaderBytes > bytes.length) return undefined;
-  if (readU32(bytes, at) !== crc32(viewOf(bytes, at + 4, at + frameHeaderBytes), salt)) return undefined;
+  if (readU32(bytes, at) !== crc32(bytes.subarray(at + 4, at + frameHeaderBytes), salt)) return undefined;
   return { number: readU64(bytes, at + 12), oldestSegment: readU64(bytes, at + 20) };
 }
 
@@ -67,7 +67,7 @@ function readFrame(bytes: Buffer, at: number, salt: number): WalFrame | undefine
   if (header === undefined) return undefined;
   const from = at + frameHeaderBytes;
   const to = from + readU32(bytes, at + 8);
-  if (to > bytes.length || readU32(bytes, at + 4) !== crc32(viewOf(bytes, from, to))) return undefined;
+  if (to > bytes.length || readU32(bytes, at + 4) !== crc32(bytes.subarray(from, to))) return undefined;
   return { ...header, from, to, end: wholeBlocks(to) };
 }
 

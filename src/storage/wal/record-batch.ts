@@ -1,4 +1,4 @@
-import { viewOf, writeBytes, writeU32 } from '../../base/bytes.ts';
+import { writeU32 } from '../../base/bytes.ts';
 import type { DatabaseBatch, SealedBytes } from '../database.ts';
 import { checksumBytes } from '../format/sealing.ts';
 import { recordHeaderBytes, writeRecordHeader } from './frames.ts';
@@ -18,7 +18,7 @@ export class BatchMemory {
     this.length += bytes;
     if (this.length > this.bytes.length) {
       const larger = Buffer.allocUnsafeSlow(Math.max(this.length, 2 * this.bytes.length));
-      writeBytes(larger, viewOf(this.bytes, 0, at), 0);
+      larger.set(this.bytes.subarray(0, at));
       this.bytes = larger;
     }
     return at;
@@ -47,7 +47,7 @@ export class RecordBatch implements DatabaseBatch {
     const at = this.#memory.take(recordHeaderBytes + content.length + checksumBytes);
     const { bytes } = this.#memory;
     writeRecordHeader(bytes, at, keyBytes, content.length - keyBytes + checksumBytes);
-    writeBytes(bytes, content, at + recordHeaderBytes);
+    bytes.set(content, at + recordHeaderBytes);
     writeU32(bytes, checksum, at + recordHeaderBytes + content.length);
   }
 
@@ -63,7 +63,7 @@ export class RecordBatch implements DatabaseBatch {
     const at = this.#memory.take(recordHeaderBytes + key.length + (value?.length ?? 0));
     const { bytes } = this.#memory;
     writeRecordHeader(bytes, at, key.length, value?.length);
-    writeBytes(bytes, key, at + recordHeaderBytes);
-    if (value !== undefined) writeBytes(bytes, value, at + recordHeaderBytes + key.length);
+    bytes.set(key, at + recordHeaderBytes);
+    if (value !== undefined) bytes.set(value, at + recordHeaderBytes + key.length);
   }
 }

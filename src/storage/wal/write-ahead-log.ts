@@ -7,7 +7,6 @@
  * durable frame has declared it obsolete, and segments become obsolete oldest first. The record that replaced or
  * deleted another therefore never disappears before it.
  */
-import { viewOf, writeBytes } from '../../base/bytes.ts';
 import { randomInt } from 'node:crypto';
 import fs from 'node:fs';
 import path from 'node:path';
@@ -242,7 +241,7 @@ export class WriteAheadLog implements Database {
     const active = this.#activeWithSpace(frameBytes) ?? (await this.#rotate(frameBytes));
     const { segment, file, memory, end: at } = active;
     const from = at + frameHeaderBytes;
-    writeBytes(memory, viewOf(records.bytes, 0, recordBytes), from);
+    memory.set(records.bytes.subarray(0, recordBytes), from);
     records.clear();
     this.#memory ??= records;
     const number = this.#lastFrame + 1;

@@ -5,7 +5,6 @@
  * Encoding: the code, u8 position in `steps`, then the step's fields in the order of `LeaseCommand`. A list has a u16
  * count, a text a u8 length and a key a u16 length. An optional field follows a flag byte.
  */
-import { writeBytes } from '../../../base/bytes.ts';
 import { CommandFormatError, type ByteReader } from '../byte-reader.ts';
 import { ByteWriter } from '../byte-writer.ts';
 import type { EntryEffects } from '../entry-effects.ts';
@@ -45,7 +44,7 @@ export const lease: CommandSpec<LeaseCommand> = {
   bytes: (command) => 1 + encode(command).length,
   write(body, at, command) {
     const fields = encode(command);
-    writeBytes(body, fields, at + 1);
+    body.set(fields, at + 1);
     return at + 1 + fields.length;
   },
   read(reader) {

@@ -2,7 +2,7 @@
  * Stores a value. Encoding: operation head | lease id, if flagged | u16 content type length | content type, UTF-8 |
  * value, to the end.
  */
-import { writeBytes, writeU16 } from '../../../base/bytes.ts';
+import { writeU16 } from '../../../base/bytes.ts';
 import { conditionFailed, conditionsHold } from '../conditions.ts';
 import { encodeLeaseId, leaseIdBytes, readLeaseId, type LeaseId } from '../leases.ts';
 import { headBytes, readHead, writeHead, type OperationHead } from '../operation-head.ts';
@@ -44,7 +44,7 @@ export const put: OperationSpec<PutOperation> = {
     }
     const contentTypeBytes = body.write(operation.contentType, at + 2);
     const valueAt = writeU16(body, contentTypeBytes, at) + contentTypeBytes;
-    writeBytes(body, operation.value, valueAt);
+    body.set(operation.value, valueAt);
     return valueAt + operation.value.length;
   },
   read(reader) {

@@ -23,7 +23,7 @@
  * seal    to the end: backup id, ASCII
  * ```
  */
-import { writeBytes, writeU16, writeU32, writeU64 } from '../../../base/bytes.ts';
+import { writeU16, writeU32, writeU64 } from '../../../base/bytes.ts';
 import { CommandFormatError, type ByteReader } from '../byte-reader.ts';
 import type { EntryEffects } from '../entry-effects.ts';
 import { writeKey } from '../operation-head.ts';
@@ -159,7 +159,7 @@ function writeImported(body: Buffer, from: number, { key, value, contentType, tt
   writeU64(body, ttlMs, ttlAt);
   const typeBytes = contentType === '' ? 0 : body.write(contentType, ttlAt + 10);
   const valueAt = writeU32(body, value.length, writeU16(body, typeBytes, ttlAt + 8) + typeBytes);
-  writeBytes(body, value, valueAt);
+  body.set(value, valueAt);
   return valueAt + value.length;
 }
 

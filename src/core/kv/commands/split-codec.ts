@@ -2,7 +2,6 @@
  * The encoding of `split.ts`: the code, u8 position in `steps`, then the step's fields in the order of `SplitStep`.
  * Integers are big-endian. A list has a u16 count, and a key a u16 length.
  */
-import { writeBytes } from '../../../base/bytes.ts';
 import { CommandFormatError, type ByteReader } from '../byte-reader.ts';
 import { ByteWriter } from '../byte-writer.ts';
 import {
@@ -69,7 +68,7 @@ export const splitCodec: Pick<CommandSpec<SplitCommand>, 'code' | 'bytes' | 'wri
   bytes: (command) => 1 + encode(command).length,
   write(body, at, command) {
     const fields = encode(command);
-    writeBytes(body, fields, at + 1);
+    body.set(fields, at + 1);
     return at + 1 + fields.length;
   },
   read(reader) {

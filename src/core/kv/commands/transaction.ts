@@ -8,7 +8,7 @@
  * the same for `otherwise`
  * ```
  */
-import { writeBytes, writeU16, writeU32, writeU64 } from '../../../base/bytes.ts';
+import { writeU16, writeU32, writeU64 } from '../../../base/bytes.ts';
 import { CommandFormatError, type ByteReader } from '../byte-reader.ts';
 import { isVersion } from '../conditions.ts';
 import type { EntryEffects } from '../entry-effects.ts';
@@ -136,7 +136,7 @@ function writeComparison(body: Buffer, from: number, { key, exists, revision, ve
   if (version !== undefined) at = writeVersion(body, at, version);
   if (value === undefined) return at;
   at = writeU32(body, value.length, at);
-  writeBytes(body, value, at);
+  body.set(value, at);
   return at + value.length;
 }
 

@@ -8,7 +8,6 @@
  * declared number of bytes.
  */
 import { suitsFastPath } from '../../../api/fast-path.ts';
-import { viewOf, writeBytes } from '../../../base/bytes.ts';
 import type { IncomingHttpHeaders } from 'node:http';
 import type { WholeRequest } from './carrier.ts';
 import { keyPrefix } from '../parse/key.ts';
@@ -69,7 +68,7 @@ export class PlainRequests {
     const bodyBytes = chunk.length - bodyAt;
     if (!this.#isPlain({ method, url, headerText: text.slice(lineEnd, headEnd) }, bodyBytes)) return undefined;
     const body = bodyBytes === 0 ? noBody : Buffer.allocUnsafe(bodyBytes);
-    if (body !== noBody) writeBytes(body, viewOf(chunk, bodyAt, chunk.length), 0);
+    if (body !== noBody) body.set(chunk.subarray(bodyAt));
     return { method, url, httpVersion: '1.1', headers: this.#headers, complete: true, body };
   }
 

@@ -14,7 +14,7 @@
  * previous one, starting at `index`. A cursor that would name too many has no partitions, and has expired.
  */
 import { createHash } from 'node:crypto';
-import { prefixEnd, successor, writeBytes, writeU32 } from '../../../base/bytes.ts';
+import { prefixEnd, successor, writeU32 } from '../../../base/bytes.ts';
 import { pushVarint, readVarints } from '../../../base/varints.ts';
 import { cursorVersions, isTransactionsCursor } from '../../../api/watch-cursor.ts';
 import type { KeyBounds } from '../../../core/kv/key-bounds.ts';
@@ -92,9 +92,9 @@ export function listingCursors(name: Uint8Array, cursor: WatchCursor): (unlisted
   return (suffix) => {
     const bytes = Buffer.allocUnsafe(head.length + suffixLengthBytes + suffix.length + tail.length);
     const suffixAt = writeU32(bytes, suffix.length, head.length);
-    writeBytes(bytes, head, 0);
-    writeBytes(bytes, suffix, suffixAt);
-    writeBytes(bytes, tail, suffixAt + suffix.length);
+    bytes.set(head);
+    bytes.set(suffix, suffixAt);
+    bytes.set(tail, suffixAt + suffix.length);
     return bytes.toString('base64url');
   };
 }
