@@ -5,22 +5,43 @@
 
 /** A larger JSON body may not arrive in one read, and a lock's waiter would hold it outside the memory budget. */
 const jsonBytesMax = 16 * 1024;
-const jsonPaths = ['/v1/batches', '/v1/txn', '/v1/batch', '/v1/leases', '/v1/leases/keepalive'];
-const leaseTarget = /^\/v1\/leases\/\d+-\d+(?:$|\?)/;
-const renewalTarget = /^\/v1\/leases\/\d+-\d+\/keepalive(?:$|\?)/;
+
+interface FastRoute {
+  readonly method: string;
+  /** The `path` of the node's route. */
+  readonly path: string;
+  /** For a path with a variable part: the targets that qualify. */
+  readonly targets?: RegExp;
+}
+
+/** The client's choice of a connection, and the node's parser and dispatch, all follow this table. Keys need no row. */
+export const fastRoutes: readonly FastRoute[] = [
+  { method: 'POST', path: '/v1/batches' },
+  { method: 'POST', path: '/v1/txn' },
+  { method: 'POST', path: '/v1/batch' },
+  { method: 'GET', path: '/v1/kv' },
+  { method: 'GET', path: '/v1/count' },
+  { method: 'DELETE', path: '/v1/kv' },
+  { method: 'POST', path: '/v1/locks/', targets: /^\/v1\/locks\// },
+  { method: 'DELETE', path: '/v1/locks/', targets: /^\/v1\/locks\// },
+  { method: 'POST', path: '/v1/leases' },
+  { method: 'POST', path: '/v1/leases/keepalive' },
+  { method: 'POST', path: '/v1/leases/{id}/keepalive', targets: /^\/v1\/leases\/\d+-\d+\/keepalive(?:$|\?)/ },
+  { method: 'DELETE', path: '/v1/leases/', targets: /^\/v1\/leases\/\d+-\d+(?:$|\?)/ },
+];
 
 /** `target` is the path and query. A scan qualifies only as a page, which the caller must check. */
 export function suitsFastPath(method: string, target: string, bodyBytes: number): boolean {
-  if (method === 'POST') {
-    const isKnown =
-      jsonPaths.some((path) => hasPath(target, path)) || target.startsWith('/v1/locks/') || renewalTarget.test(target);
-    return isKnown && bodyBytes <= jsonBytesMax;
-  }
+  if (method === 'POST') return bodyBytes <= jsonBytesMax && fastRouteOf(method, target) !== undefined;
   if (bodyBytes > 0 && method !== 'PUT') return false;
-  if (target.startsWith('/v1/kv/')) return true;
-  if (method === 'GET') return hasPath(target, '/v1/kv') || hasPath(target, '/v1/count');
-  if (method !== 'DELETE') return false;
-  return hasPath(target, '/v1/kv') || target.startsWith('/v1/locks/') || leaseTarget.test(target);
+  return target.startsWith('/v1/kv/') || fastRouteOf(method, target) !== undefined;
+}
+
+export function fastRouteOf(method: string, target: string): FastRoute | undefined {
+  for (const route of fastRoutes) {
+    if (route.method === method && (route.targets?.test(target) ?? hasPath(target, route.path))) return route;
+  }
+  return undefined;
 }
 
 function hasPath(target: string, path: string): boolean {

@@ -4,6 +4,7 @@ import express, { type Request, type Response } from 'express';
 import { assert } from '../../base/assert.ts';
 import { maybeRefuseCaller } from './server/authorization.ts';
 import type { Exchange } from './server/exchange.ts';
+import { frequentRoutes } from './server/fast-path.ts';
 import { failure } from './failure.ts';
 import type { HttpContext } from './http-context.ts';
 import { handleKey } from './routes/handlers.ts';
@@ -12,25 +13,19 @@ import { routeNotFound } from './route-hints.ts';
 import { handleRouteError, serveRoute } from './serve-route.ts';
 import { authRoutes } from './routes/auth.ts';
 import { backupRoute, confirmBackupRoute } from './routes/backup.ts';
-import { batchRoute } from './routes/batch.ts';
-import { batchesRoute } from './routes/batches.ts';
 import { restoreRoute } from './routes/restore.ts';
 import { clusterChangeRoutes } from './routes/cluster-changes.ts';
 import { clusterStatusRoutes } from './routes/cluster-status.ts';
 import { diagnosisRoutes } from './routes/diagnosis.ts';
-import { manyKeysRoutes } from './routes/many-keys.ts';
-import { keysRoute } from './routes/keys.ts';
-import { leaseRoutes } from './routes/leases.ts';
-import { lockRoutes } from './routes/locks.ts';
 import { pageRoutes } from './routes/pages.ts';
 import { simpleRoutes } from './routes/simple.ts';
 import { routePattern, type Route } from './routes/route.ts';
-import { transactionRoute } from './routes/transaction.ts';
 import { watchRoutes } from './routes/watch.ts';
 import { splitTarget } from './parse/target.ts';
 
 /** All routes except the single-key ones. */
 export const routes: readonly Route[] = [
+  ...frequentRoutes,
   ...pageRoutes,
   ...clusterStatusRoutes,
   ...clusterChangeRoutes,
@@ -39,13 +34,6 @@ export const routes: readonly Route[] = [
   ...authRoutes,
   backupRoute,
   confirmBackupRoute,
-  keysRoute,
-  ...manyKeysRoutes,
-  batchRoute,
-  batchesRoute,
-  transactionRoute,
-  ...leaseRoutes,
-  ...lockRoutes,
   ...simpleRoutes,
   ...watchRoutes,
 ];

@@ -1,7 +1,13 @@
 /** Leases, counts and prefix deletes get the same responses on the fast path and through Express. */
 import { expect, onTestFinished, test } from 'vitest';
+import { fastRoutes } from '../../../src/api/fast-path.ts';
+import { frequentRoutes } from '../../../src/server/http/server/fast-path.ts';
 import { send } from './http-client.ts';
 import { startFront } from './start-front.ts';
+
+test.each(fastRoutes)('$method $path has a route that needs no Express', ({ method, path }) => {
+  expect(frequentRoutes.find((route) => route.path === path)?.methods).toContain(method);
+});
 
 test.each([true, false])('leases, counts and prefix deletes work with fastPath %s', async (fastPath) => {
   const front = await startFront({ limits: { fastPath } });

@@ -111,7 +111,6 @@ export const mapRoutes = [
 ];
 
 export const clusterStatusRoutes = [
-  ...mapRoutes,
   route('/v1/cluster/partitions/', 'monitor', 'cluster', { GET: getPartition }),
   route('/v1/cluster/operations', 'monitor', 'cluster', { GET: listOperations }),
   route('/v1/cluster/stats', 'monitor', 'cluster', { GET: getStats }),

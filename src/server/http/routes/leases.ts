@@ -78,12 +78,12 @@ const list = endpoint(metered({ limit, cursor }), async ({ kv, query, caller }) 
   return json('leases', { leases: page.leases.map(leaseInJson), cursor: page.last && formatLeaseId(page.last) });
 });
 
-export const leasesRoute = route('/v1/leases', 'token', 'lease', { GET: list, POST: grant, DELETE: revokeAll });
-export const renewalsRoute = route('/v1/leases/keepalive', 'token', 'lease', { POST: keepManyAlive });
-export const renewalRoute = route('/v1/leases/{id}/keepalive', 'token', 'lease', { POST: keepAlive });
-export const leaseRoute = route('/v1/leases/', 'token', 'lease', { GET: get, DELETE: revoke });
-
-export const leaseRoutes = [leasesRoute, renewalsRoute, renewalRoute, leaseRoute];
+export const leaseRoutes = [
+  route('/v1/leases', 'token', 'lease', { GET: list, POST: grant, DELETE: revokeAll }),
+  route('/v1/leases/keepalive', 'token', 'lease', { POST: keepManyAlive }),
+  route('/v1/leases/{id}/keepalive', 'token', 'lease', { POST: keepAlive }),
+  route('/v1/leases/', 'token', 'lease', { GET: get, DELETE: revoke }),
+];
 
 function parseCursor(sent: string | undefined): LeaseId | undefined | Failure {
   const after = sent === undefined ? undefined : parseLeaseId(sent);

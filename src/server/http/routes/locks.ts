@@ -60,8 +60,10 @@ const list = endpoint(metered({ prefix: text, limit, cursor: text }), async ({ k
   return isRefusal(page) ? page : json('locks', { locks: page.locks.map(lockInJson), cursor: page.cursor });
 });
 
-export const lockRoute = route('/v1/locks/', 'token', 'lock', { GET: get, POST: acquire, DELETE: release });
-export const lockRoutes = [route('/v1/locks', 'token', 'lock', { GET: list }), lockRoute];
+export const lockRoutes = [
+  route('/v1/locks', 'token', 'lock', { GET: list }),
+  route('/v1/locks/', 'token', 'lock', { GET: get, POST: acquire, DELETE: release }),
+];
 
 /** The name of a lock is the rest of the path. */
 function parseName(rest: string): string | Failure {

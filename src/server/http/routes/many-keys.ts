@@ -56,11 +56,10 @@ const issueSession = endpoint({}, ({ kv }) => {
   return json('session', { id, ttlMs });
 });
 
-export const sessionRoute = route('/v1/sessions', 'token', 'session', { POST: issueSession });
-
-export const countRoute = route('/v1/count', 'token', 'count', { GET: count });
-
-export const manyKeysRoutes = [countRoute, sessionRoute];
+export const manyKeysRoutes = [
+  route('/v1/count', 'token', 'count', { GET: count }),
+  route('/v1/sessions', 'token', 'session', { POST: issueSession }),
+];
 
 /** An idempotency key is refused, because the client would rely on it. */
 function checkHeaders(headers: Exchange['request']['headers']): Failure | undefined {

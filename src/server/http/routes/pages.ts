@@ -2,7 +2,6 @@
 import { openApiDocument } from '../../../api/openapi/document.ts';
 import { jsonAsset, sendAsset, sendHtml } from '../assets.ts';
 import { endpoint, route } from './endpoint.ts';
-import { healthRoutes } from './health.ts';
 import type { Route } from './route.ts';
 
 /** Browsers may append parameters of their own. */
@@ -46,6 +45,5 @@ export const pageRoutes: readonly Route[] = [
   { ...route('/docs', 'public', 'page', { GET: getDocs }), isStatic: true },
   { ...route('/assets/', 'public', 'page', { GET: getAsset }), isStatic: true },
   route('/openapi.json', 'public', 'page', { GET: getDocument }),
-  ...healthRoutes,
   route('/metrics', 'monitor', 'metrics', { GET: getMetrics }),
 ];

@@ -1,10 +1,8 @@
 /**
  * Serves the most frequent requests without Express, which spends three quarters of a request's time before the first
- * route. They pass the same checks (`gate.ts`) and reach the same handlers.
- *
- * This must cover every request that `plain-request.ts` accepts, because Express needs Node's request objects.
+ * route. They pass the same checks (`request-checks.ts`) and reach the same handlers.
  */
-import { suitsFastPath } from '../../../api/fast-path.ts';
+import { fastRouteOf } from '../../../api/fast-path.ts';
 import type { Exchange } from './exchange.ts';
 import type { HttpContext } from '../http-context.ts';
 import { splitTarget } from '../parse/target.ts';
@@ -15,26 +13,30 @@ import { handleKey } from '../routes/handlers.ts';
 import { keyPrefix } from '../parse/key.ts';
 import { healthRoutes } from '../routes/health.ts';
 import { keysRoute } from '../routes/keys.ts';
-import { leaseRoute, leasesRoute, renewalRoute, renewalsRoute } from '../routes/leases.ts';
-import { lockRoute } from '../routes/locks.ts';
-import { countRoute, sessionRoute } from '../routes/many-keys.ts';
+import { leaseRoutes } from '../routes/leases.ts';
+import { lockRoutes } from '../routes/locks.ts';
+import { manyKeysRoutes } from '../routes/many-keys.ts';
 import type { Route } from '../routes/route.ts';
 import { transactionRoute } from '../routes/transaction.ts';
 import { handleRouteError, serveRoute } from '../serve-route.ts';
 
-/** A client makes these requests by itself. With them here, an embedded store reads and writes without Express. */
-const setupRoutes = [...healthRoutes, ...mapRoutes, sessionRoute];
-const routes = [
+/**
+ * The routes that load without Express, which serves them too. Each row of `api/fast-path.ts` needs its route here,
+ * because Express cannot serve a request that Node has not parsed. A client asks for health, the map and a session by
+ * itself, so with those an embedded store reads and writes without Express.
+ */
+export const frequentRoutes: readonly Route[] = [
   keysRoute,
-  countRoute,
+  ...manyKeysRoutes,
   transactionRoute,
   batchRoute,
   batchesRoute,
-  leasesRoute,
-  renewalsRoute,
-  ...setupRoutes,
+  ...leaseRoutes,
+  ...lockRoutes,
+  ...healthRoutes,
+  ...mapRoutes,
 ];
-const routesByPath = new Map(routes.map((one) => [one.path, one]));
+const routesByPath = new Map(frequentRoutes.map((one) => [one.path, one]));
 
 /** Serves the exchange if it is one of these requests in the usual form, and returns whether it was. */
 export function maybeHandleFast(context: HttpContext, exchange: Exchange): boolean {
@@ -51,9 +53,9 @@ export function maybeHandleFast(context: HttpContext, exchange: Exchange): boole
 }
 
 function routeOf(method: string, url: string): Route | undefined {
-  // `GET /v1/locks/` is the listing of locks, with a trailing slash.
-  if (url.startsWith(lockRoute.path)) return method === 'POST' || method === 'DELETE' ? lockRoute : undefined;
-  const exact = url.startsWith('/') ? routesByPath.get(splitTarget(url).path) : undefined;
-  if (exact !== undefined || !url.startsWith(leaseRoute.path) || !suitsFastPath(method, url, 0)) return exact;
-  return method === 'POST' ? renewalRoute : leaseRoute;
+  const fast = fastRouteOf(method, url);
+  if (fast !== undefined) return routesByPath.get(fast.path);
+  const { path } = splitTarget(url);
+  // Express decides between a variable part and a trailing slash: `GET /v1/locks/` is the listing of locks.
+  return url.startsWith('/') && !path.endsWith('/') ? routesByPath.get(path) : undefined;
 }

@@ -450,7 +450,7 @@ function serverOptions(context: HttpContext): ServerOptions {
     requestTimeout: limits.receiveTimeoutMs,
     keepAliveTimeout: limits.keepAliveTimeoutMs,
     connectionsCheckingInterval: limits.connectionCheckIntervalMs,
-    // `gate.ts` checks this, and responds with problem details.
+    // `request-checks.ts` checks this, and responds with problem details.
     requireHostHeader: false,
     noDelay: true,
   };
