@@ -13,8 +13,7 @@ export class StalledKeys {
 
   /** Resolves to true when the call should try again. */
   wait(name: string, waitLimits: WaitLimits): Promise<boolean> {
-    const queue = this.#queues.get(name) ?? new WaitQueue();
-    this.#queues.set(name, queue);
+    const queue = this.#queues.getOrInsertComputed(name, () => new WaitQueue());
     // The waiters' own timers keep the process alive.
     this.#timer ??= setInterval(() => this.#poll(), clientLimits.stallPollMs).unref();
     return queue.wait(true, waitLimits);

@@ -227,9 +227,7 @@ function groupsOf(leases: readonly LeaseState[]): Iterable<LeaseState[]> {
   const groups = new Map<number | undefined, LeaseState[]>();
   for (const lease of leases) {
     const name = lease.attemptedAtMs > lease.renewedAtMs ? (homeOf(lease.id) ?? -1) : undefined;
-    const group = groups.get(name);
-    if (group === undefined) groups.set(name, [lease]);
-    else group.push(lease);
+    groups.getOrInsert(name, []).push(lease);
   }
   return groups.values();
 }

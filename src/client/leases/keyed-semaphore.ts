@@ -27,8 +27,7 @@ export class KeyedSemaphore {
    * or when `signal` aborts.
    */
   async take(name: string, untilMs: number, signal: AbortSignal | undefined): Promise<(() => void) | undefined> {
-    const pool = this.#pools.get(name) ?? { used: 0, waiting: new Set() };
-    this.#pools.set(name, pool);
+    const pool = this.#pools.getOrInsertComputed(name, () => ({ used: 0, waiting: new Set() }));
     if (pool.used < this.#perName) pool.used += 1;
     else {
       let wake = (): void => undefined;

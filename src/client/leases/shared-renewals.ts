@@ -76,9 +76,7 @@ export class SharedKeepAlives {
         continue;
       }
       const name = `${timeoutMs} ${this.#caller.routing.leaders.leaderOf(home) ?? ''}`;
-      const group = groups.get(name) ?? [];
-      groups.set(name, group);
-      group.push(renewal);
+      groups.getOrInsert(name, []).push(renewal);
     }
     for (const group of groups.values()) {
       while (group.length > 1) void this.#share(group.splice(0, leaseLimits.keepAliveIdsMax));

@@ -29,8 +29,7 @@ export class WaitingLines {
 
   /** Call `leave` on the ticket when the wait ends. */
   enter(lock: string): ContenderTicket {
-    const line = this.#lines.get(lock) ?? { contenders: 0, places: [] };
-    this.#lines.set(lock, line);
+    const line = this.#lines.getOrInsertComputed(lock, () => ({ contenders: 0, places: [] }));
     line.contenders += 1;
     return new ContenderTicket(line, () => {
       line.contenders -= 1;

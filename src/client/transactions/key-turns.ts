@@ -56,9 +56,7 @@ export class KeyTurns {
 
   /** The turns of the calls that share `owner`: a store, its namespaces and its locks. */
   static of(owner: object): KeyTurns {
-    const turns = byOwner.get(owner) ?? new KeyTurns();
-    byOwner.set(owner, turns);
-    return turns;
+    return byOwner.getOrInsertComputed(owner, () => new KeyTurns());
   }
 
   hasQueue(name: string): boolean {
@@ -107,15 +105,13 @@ export class KeyTurns {
   }
 
   #queueOf(name: string): TicketQueue {
-    const queue = this.#queues.get(name) ?? {
+    return this.#queues.getOrInsertComputed(name, () => ({
       name,
       tickets: new Set(),
       attemptMs: 0,
       succeededAtMs: -Infinity,
       losses: 0,
-    };
-    this.#queues.set(name, queue);
-    return queue;
+    }));
   }
 
   #maybeGrant(ticket: KeyTurnTicket | undefined): void {

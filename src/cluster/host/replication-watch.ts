@@ -164,8 +164,7 @@ export class ReplicationWatch {
     const add = (node: NodeId, partition: PartitionId): void => {
       // The child of a split is not in the map while it is being filled, and serves no client.
       if (map.partition(partition) === undefined) return;
-      if (!lagging.has(node)) lagging.set(node, []);
-      lagging.get(node)?.push(partition);
+      lagging.getOrInsert(node, []).push(partition);
     };
     for (const partition of quarantined()) add(nodeId, partition);
     for (const replica of replicas.all()) {
@@ -185,8 +184,7 @@ export class ReplicationWatch {
     for (const follower of votersAmong(progress, configuration)) {
       const nodeId = replica.hostOf(follower.replicaId);
       if (nodeId === undefined) continue;
-      const pace = paces.get(follower.replicaId) ?? new FollowerPace();
-      paces.set(follower.replicaId, pace);
+      const pace = paces.getOrInsertComputed(follower.replicaId, () => new FollowerPace());
       pace.sample(follower, { commitIndex, isAway: this.isAway(nodeId) });
       if (pace.at(follower, commitIndex) === 'lagging') lagging.push(nodeId);
     }

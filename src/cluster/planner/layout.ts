@@ -47,9 +47,7 @@ export function byMember(teams: readonly Team[]): ReadonlyMap<NodeIndex, readonl
   const teamsOf = new Map<NodeIndex, Team[]>();
   for (const team of teams) {
     for (const node of team.members) {
-      const own = teamsOf.get(node) ?? [];
-      own.push(team);
-      teamsOf.set(node, own);
+      teamsOf.getOrInsert(node, []).push(team);
     }
   }
   return teamsOf;

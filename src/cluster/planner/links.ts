@@ -74,11 +74,7 @@ export class MoveLinks {
 
   #of(step: DraftMove): Found {
     const pair = step.from * this.#draft.nodes.length + step.to;
-    const known = this.#found.get(pair);
-    if (known !== undefined) return known;
-    const found = this.#cost === 'free' ? nothingFree() : this.#guess(step);
-    this.#found.set(pair, found);
-    return found;
+    return this.#found.getOrInsertComputed(pair, () => (this.#cost === 'free' ? nothingFree() : this.#guess(step)));
   }
 
   #guess({ from }: DraftMove): Found {
@@ -102,12 +98,10 @@ export class MoveLinks {
   #routeOf(step: DraftMove): MoveRoute {
     const { from, to } = step;
     const key = from * this.#draft.takersByLabels.length + this.#draft.labels(to);
-    const known = this.#routes.get(key);
-    if (known !== undefined) return known;
-    const isClosed = !this.#isOpenTo(this.#draft.heldBy(from), step);
-    const route = { isClosed, touched: this.#draft.touched(from).length };
-    this.#routes.set(key, route);
-    return route;
+    return this.#routes.getOrInsertComputed(key, () => {
+      const isClosed = !this.#isOpenTo(this.#draft.heldBy(from), step);
+      return { isClosed, touched: this.#draft.touched(from).length };
+    });
   }
 
   /** One destination represents its group: labels forbid the others equally, or they already hold the partition. */

@@ -18,9 +18,7 @@ export function problemsOf(draft: Draft): readonly string[] {
     }
     const kept = remaining(draft, partition);
     for (const nodeId of kept) {
-      const ids = staying.get(nodeId) ?? [];
-      ids.push(partition.id);
-      staying.set(nodeId, ids);
+      staying.getOrInsert(nodeId, []).push(partition.id);
     }
     if (partition.holders.length + kept.length < draft.replicationFactor) short.push(partition.id);
   }

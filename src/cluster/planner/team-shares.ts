@@ -32,8 +32,7 @@ export class TeamShares {
     this.#domainsOf = draft.nodes.map(({ labels }, node) =>
       [node, labels['host'] ?? node, labels['zone'] ?? node].map((label, level) => {
         const name = JSON.stringify([level, label]);
-        const domain = byName.get(name) ?? { left: 0 };
-        byName.set(name, domain);
+        const domain = byName.getOrInsertComputed(name, () => ({ left: 0 }));
         domain.left += draft.load(node);
         return domain;
       }),

@@ -28,9 +28,7 @@ export function verdictOf(voters: readonly ReplicaId[], digests: readonly Replic
   const bySum = new Map<string, ReplicaDigest[]>();
   for (const digest of digests) {
     const key = Buffer.from(digest.sum).toString('hex');
-    const same = bySum.get(key);
-    if (same === undefined) bySum.set(key, [digest]);
-    else same.push(digest);
+    bySum.getOrInsert(key, []).push(digest);
   }
   if (bySum.size <= 1) return { type: 'agree' };
   for (const [key, same] of bySum) {

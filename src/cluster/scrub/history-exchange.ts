@@ -98,9 +98,7 @@ export class HistoryExchange {
       const isLate = (endedAt ?? keptSince) <= lateIfEndedBy;
       const unasked = endedAt === undefined ? this.#unasked.get(partition) : undefined;
       for (const peer of peersOf(partition).filter((one) => isLate || unasked?.has(one) === true)) {
-        const asked = byPeer.get(peer) ?? [];
-        asked.push(partition);
-        byPeer.set(peer, asked);
+        byPeer.getOrInsert(peer, []).push(partition);
       }
     }
     await Promise.all([...byPeer].map(([peer, asked]) => this.#ask(peer, asked)));

@@ -104,13 +104,11 @@ export class ScrubHistory {
   }
 
   #historyOf(partition: PartitionId): PartitionHistory {
-    const known = this.#partitions.get(partition);
-    if (known !== undefined) return known;
-    const now = this.#clock.monotonicMs();
-    const shared = { keptSince: now, endedAt: undefined, position: undefined };
-    const history = { shared, comparedAt: now, problem: undefined };
-    this.#partitions.set(partition, history);
-    return history;
+    return this.#partitions.getOrInsertComputed(partition, () => {
+      const now = this.#clock.monotonicMs();
+      const shared = { keptSince: now, endedAt: undefined, position: undefined };
+      return { shared, comparedAt: now, problem: undefined };
+    });
   }
 }
 

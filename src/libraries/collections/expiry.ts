@@ -30,9 +30,7 @@ type RecordVersion = Pick<Entry, 'etag' | 'expiresAt'>;
 const knownTtls = new WeakMap<Tx, KnownTtls>();
 
 export function ttlsOf(tx: Tx): KnownTtls {
-  const known = knownTtls.get(tx) ?? new KnownTtls(tx);
-  knownTtls.set(tx, known);
-  return known;
+  return knownTtls.getOrInsertComputed(tx, () => new KnownTtls(tx));
 }
 
 /**

@@ -41,8 +41,7 @@ export async function sampleOf(
 ): Promise<Sample | undefined> {
   const { store, name, schema } = definition;
   const bySchema = samplesOf(store, name);
-  const samples = bySchema.get(schema) ?? new Map<string, Sample>();
-  bySchema.set(schema, samples);
+  const samples = bySchema.getOrInsertComputed(schema, () => new Map());
   const sample =
     samples.get(index.prefix) ?? (await store.outsideTransaction(() => readSample(definition, index, deadline)));
   if (sample?.json !== undefined) samples.set(index.prefix, sample);

@@ -125,9 +125,7 @@ function originsOf(stored: string[], read: string[], changed: string[]): (number
 function positionsOf(texts: readonly string[]): Map<string, number[]> {
   const positions = new Map<string, number[]>();
   for (const [at, text] of [...texts.entries()].reverse()) {
-    const found = positions.get(text) ?? [];
-    found.push(at);
-    positions.set(text, found);
+    positions.getOrInsert(text, []).push(at);
   }
   return positions;
 }

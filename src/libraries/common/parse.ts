@@ -51,8 +51,7 @@ async function maybeParseMixed<Value>(
     const paths = new Map(issues.map(({ path }) => [JSON.stringify(path), path]));
     let hasGuessed = false;
     for (const [name, path] of paths) {
-      const guesses = guessesByPath.get(name) ?? guessesFor(slotsAt(root, ['json', ...path]));
-      guessesByPath.set(name, guesses);
+      const guesses = guessesByPath.getOrInsertComputed(name, () => guessesFor(slotsAt(root, ['json', ...path])));
       if (guesses.next().done !== true) hasGuessed = true;
     }
     if (!hasGuessed) return undefined;

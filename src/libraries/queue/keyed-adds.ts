@@ -52,8 +52,7 @@ export class KeyedAdds {
   }
 
   async add(key: string, preparing: Promise<Addition>, deadline: Deadline): Promise<Added> {
-    const line = this.#lines.get(key) ?? { waiting: new Set(), calls: 0, isCommitting: false };
-    this.#lines.set(key, line);
+    const line = this.#lines.getOrInsertComputed(key, () => ({ waiting: new Set(), calls: 0, isCommitting: false }));
     line.calls += 1;
     this.#callsMade += 1;
     try {

@@ -105,9 +105,7 @@ function* sampledRanges(
     for (const key of [smallest, largest]) {
       const partition = partitionOfKey(key);
       if (partition === nodePartition || !(scope.has('all') || scope.has(partition))) continue;
-      const samples = byPartition.get(partition) ?? [];
-      samples.push({ key, table: number, bytes: Math.min(bytes, tableBytesMax) / 2 });
-      byPartition.set(partition, samples);
+      byPartition.getOrInsert(partition, []).push({ key, table: number, bytes: Math.min(bytes, tableBytesMax) / 2 });
     }
   }
   for (const [partition, samples] of byPartition) {

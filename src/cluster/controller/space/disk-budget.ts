@@ -151,9 +151,7 @@ export class DiskBudget {
   }
 
   #claimsOn(nodeId: NodeId): Claims {
-    const claims = this.#claims.get(nodeId) ?? { moveBytes: 0, splitBytes: 0, releasedBytes: 0 };
-    this.#claims.set(nodeId, claims);
-    return claims;
+    return this.#claims.getOrInsertComputed(nodeId, () => ({ moveBytes: 0, splitBytes: 0, releasedBytes: 0 }));
   }
 }
 

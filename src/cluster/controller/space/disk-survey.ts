@@ -115,13 +115,11 @@ export class DiskSurvey {
 
   /** The size of the cluster's data in the node's tables, as a share of its size without compression. */
   tableShare(nodeId: NodeId): number {
-    const known = this.#tableShares.get(nodeId);
-    if (known !== undefined) return known;
-    const ids = [...this.#newest.keys()];
-    const plainBytes = ids.reduce((sum, id) => sum + plainBytesOf(this.totalsOf(id)), 0);
-    const share = plainBytes === 0 ? 1 : ids.reduce((sum, id) => sum + this.copyBytes(id, nodeId), 0) / plainBytes;
-    this.#tableShares.set(nodeId, share);
-    return share;
+    return this.#tableShares.getOrInsertComputed(nodeId, () => {
+      const ids = [...this.#newest.keys()];
+      const plainBytes = ids.reduce((sum, id) => sum + plainBytesOf(this.totalsOf(id)), 0);
+      return plainBytes === 0 ? 1 : ids.reduce((sum, id) => sum + this.copyBytes(id, nodeId), 0) / plainBytes;
+    });
   }
 
   /** The most that a split of the partition adds to the node. */

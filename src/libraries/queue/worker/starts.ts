@@ -17,9 +17,7 @@ export class Starts {
   /** A store shares them with its namespaces. */
   static of(store: Store): Starts {
     const connection = hooksOf(store)?.connection ?? store;
-    const starts = byConnection.get(connection) ?? new Starts();
-    byConnection.set(connection, starts);
-    return starts;
+    return byConnection.getOrInsertComputed(connection, () => new Starts());
   }
 
   /** Resolves to a function that ends the start, and may be called more than once. An abort ends the wait early. */

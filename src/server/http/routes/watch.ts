@@ -97,9 +97,7 @@ const retryMs = 500;
 const bodiesByNode = new WeakMap<HttpContext['kv'], SharedBodies>();
 
 function bodiesOf(kv: HttpContext['kv']): SharedBodies {
-  const bodies = bodiesByNode.get(kv) ?? new SharedBodies();
-  bodiesByNode.set(kv, bodies);
-  return bodies;
+  return bodiesByNode.getOrInsertComputed(kv, () => new SharedBodies());
 }
 
 function refusalOf(outcome: Exclude<WatchOutcome, { type: 'watching' }> | Refusal): Failure {

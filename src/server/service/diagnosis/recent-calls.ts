@@ -74,8 +74,7 @@ export class RecentCalls {
   openWatch(watch: CallUsage<Uint8Array>): () => void {
     const usage = withOwnName(watch);
     const id = `${callerText(usage.caller)} ${usage.target} ${usage.name}`;
-    const open = this.#watches.get(id) ?? { usage, count: 0 };
-    this.#watches.set(id, open);
+    const open = this.#watches.getOrInsertComputed(id, () => ({ usage, count: 0 }));
     open.count += 1;
     return () => {
       open.count -= 1;

@@ -85,9 +85,7 @@ export class ChangeSource {
   }
 
   #pollsAt(peer: NodeId): PeerPolls {
-    const polls = this.#peers.get(peer) ?? new PeerPolls(this.#ports, peer);
-    this.#peers.set(peer, polls);
-    return polls;
+    return this.#peers.getOrInsertComputed(peer, () => new PeerPolls(this.#ports, peer));
   }
 
   /**

@@ -97,9 +97,7 @@ export class LogHolds {
       if (startsWatching) sent.watching.add(partition);
       if (!maybeMerge(sent, hold) && !startsWatching) continue;
       for (const { nodeId } of map.partition(partition)?.replicas ?? []) {
-        const holds = byNode.get(nodeId) ?? [];
-        holds.push(hold);
-        byNode.set(nodeId, holds);
+        byNode.getOrInsert(nodeId, []).push(hold);
       }
     }
     for (const [nodeId, holds] of byNode) {

@@ -205,13 +205,11 @@ export class TransactionOrder {
   }
 
   #queueOf(partition: PartitionId): PartitionQueue {
-    const queue = this.#queues.get(partition) ?? {
+    return this.#queues.getOrInsertComputed(partition, () => ({
       parts: new PartList(),
       finishes: new PartList(),
       waitsFor: undefined,
-    };
-    this.#queues.set(partition, queue);
-    return queue;
+    }));
   }
 
   #withClocks(find: () => readonly HeldPart[] | undefined): readonly HeldPart[] | undefined {
