@@ -83,7 +83,7 @@ async function addNode(
 ): Promise<readonly string[]> {
   const isTls = servers.some(usesTls);
   const ca = isTls && tls.caFile !== undefined ? await readCaFile(tls.caFile, 'tls.caFile') : undefined;
-  const store = new Store({
+  await using store = new Store({
     servers,
     token: isTls || insecure || servers.every(isLoopback) ? await joinToken(auth) : undefined,
     allowTokenOverHttp: insecure,
@@ -92,11 +92,7 @@ async function addNode(
     timeoutMs: clientLimits.timeoutMsDefault,
     failFast: false,
   });
-  try {
-    return (await store.cluster.addNode(node)).risks;
-  } finally {
-    await store.close();
-  }
+  return (await store.cluster.addNode(node)).risks;
 }
 
 async function joinToken({ joinTokenFile }: Config['auth']): Promise<string | undefined> {

@@ -38,14 +38,12 @@ function responds({ host, hostname, port }: URL): Promise<boolean> {
 }
 
 async function listsMember(server: string, { origin }: URL, timeoutMs: number): Promise<boolean> {
-  const store = connect(server, { timeoutMs, failFast: true });
+  await using store = connect(server, { timeoutMs, failFast: true });
   try {
     const { nodes } = await store.status();
     return nodes.some(({ http }) => http.replace('//localhost:', '//127.0.0.1:') === origin);
   } catch (error) {
     if (error instanceof FlotillaError) return false;
     throw error;
-  } finally {
-    await store.close();
   }
 }

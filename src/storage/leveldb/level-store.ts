@@ -60,12 +60,10 @@ export async function openLevelStore(options: LevelStoreOptions): Promise<LevelS
 /** LevelDB treats a read error in one of its log files as the end of the file, and then deletes the file. */
 async function checkReadable(file: string): Promise<void> {
   const buffer = Buffer.allocUnsafe(1024 * 1024);
-  const handle = await fs.promises.open(file);
+  await using handle = await fs.promises.open(file);
   try {
     while ((await handle.read(buffer, 0, buffer.length)).bytesRead > 0);
   } catch (error) {
     throw readFailure(file, error);
-  } finally {
-    await handle.close();
   }
 }

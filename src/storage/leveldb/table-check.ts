@@ -57,15 +57,11 @@ export async function checkTables(
     const memory = new ReadBuffer();
     for (const table of waiting) {
       if (!fs.existsSync(table.file)) throw new StorageCorruption(`table file ${tableName(table.number)} is missing`);
-      const handle = await fs.promises.open(table.file);
-      try {
-        const { size, mtimeMs } = await handle.stat();
-        if (size !== table.bytes) throw corruptTable(table, `has ${size} of ${table.bytes} bytes`);
-        if (mtimeMs < trustedBeforeMs) trusted.push(table);
-        else await verifyBlocks(handle, table, memory);
-      } finally {
-        await handle.close();
-      }
+      await using handle = await fs.promises.open(table.file);
+      const { size, mtimeMs } = await handle.stat();
+      if (size !== table.bytes) throw corruptTable(table, `has ${size} of ${table.bytes} bytes`);
+      if (mtimeMs < trustedBeforeMs) trusted.push(table);
+      else await verifyBlocks(handle, table, memory);
     }
   };
   await allOrNone(Array.from({ length: tablesAtOnce }, checkEach));
@@ -143,12 +139,8 @@ function corruptTable({ number }: Pick<LiveTable, 'number'>, problem: string): S
 
 /** Verifies a table that the manifest no longer lists. Rejects with a StorageCorruption. */
 export async function checkTableFile({ number, file }: Pick<LiveTable, 'number' | 'file'>): Promise<void> {
-  const handle = await fs.promises.open(file);
-  try {
-    await verifyBlocks(handle, { number, bytes: (await handle.stat()).size }, new ReadBuffer());
-  } finally {
-    await handle.close();
-  }
+  await using handle = await fs.promises.open(file);
+  await verifyBlocks(handle, { number, bytes: (await handle.stat()).size }, new ReadBuffer());
 }
 
 /** Reused for every read. */

@@ -59,7 +59,7 @@ class SegmentReader {
   /** The result is valid until the next call. */
   async read({ path: file, fileBytes }: Segment): Promise<Buffer> {
     if (fileBytes > this.#memory.length) this.#memory = Buffer.allocUnsafeSlow(fileBytes);
-    const handle = await fs.promises.open(file, 'r');
+    await using handle = await fs.promises.open(file, 'r');
     try {
       let end = 0;
       for (let read = -1; read !== 0 && end < fileBytes; end += read) {
@@ -68,8 +68,6 @@ class SegmentReader {
       return this.#memory.subarray(0, end);
     } catch (error) {
       throw readFailure(file, error);
-    } finally {
-      await handle.close();
     }
   }
 }

@@ -1,4 +1,9 @@
-/** Converts between real time and the time that the clocks of a zone show. A local time is written as if it were UTC. */
+/**
+ * Converts between real time and the time that the clocks of a zone show. A local time is written as if it were UTC.
+ *
+ * `Temporal` cannot replace this: the console runs it in browsers that lack `Temporal`, and a stored schedule may name
+ * a zone that only `Intl` knows, such as `BST`.
+ */
 import { invalidArgument } from '../../../client/flotilla-error.ts';
 
 const dayMs = 86_400_000;
