@@ -51,7 +51,7 @@ function projectOf(file: string): string {
 function needsOwnProcess(file: string): boolean {
   const text = readFileSync(join(root, 'test', file), 'utf8');
   const replacesTimers = /useFakeTimers|stubGlobal\('setTimeout'|spyOn\(globalThis/.test(text);
-  const replacesModules = /vi\.(mock|doMock)\(|importWithBug/.test(text);
+  const replacesModules = /vi\.(mock|doMock)\(|importWithBug|testWithBugs/.test(text);
   return replacesTimers || replacesModules || /import\(.*\.test\.ts/.test(text);
 }
 

@@ -1,6 +1,6 @@
 import { sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { vi, type WorkerGlobalState } from 'vitest';
+import { expect, test, vi, type WorkerGlobalState } from 'vitest';
 import { mutants, type SeededBug } from '../tools/simulator/mutants/mutants.ts';
 import { isCrash, moduleUrl, patchModules } from '../tools/simulator/mutants/patch.ts';
 import type { Violation } from '../tools/simulator/violation.ts';
@@ -14,6 +14,18 @@ export interface Story {
   readonly without: unknown;
   /** The result of `run` on the patched code, or the message of the error that it throws. */
   readonly planted: unknown;
+}
+
+/** Declares a test for each story of these files, which runs it with its bug. */
+export async function testWithBugs(files: readonly (() => Promise<{ stories: readonly Story[] }>)[]): Promise<void> {
+  for (const load of files) {
+    for (const [index, { bug, title, planted }] of (await load()).stories.entries()) {
+      test(`${bug}: ${title}`, async () => {
+        const { stories } = await importWithBug(bug, load);
+        expect(await outcomeOf(() => stories[index]?.run())).toEqual(planted);
+      });
+    }
+  }
 }
 
 /** Loads a module again, this time with the bug's patch applied. */

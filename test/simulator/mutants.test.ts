@@ -1,5 +1,5 @@
 /**
- * The patches in `test/tools/simulator/mutants/` still fit the code. `test/seeded-bugs.long-simulated.test.ts` checks what
+ * The patches in `test/tools/simulator/mutants/` still fit the code. The stories in `test/seeded/` check what
  * they do.
  */
 import { describe, expect, test } from 'vitest';

@@ -1,6 +1,6 @@
 /**
- * A short simulation for the everyday suite. `simulation.long-simulated.test.ts` has the long runs and the regression
- * seeds.
+ * A short simulation for the everyday suite. The `long-simulated` files beside this one have the long runs and the
+ * regression seeds.
  */
 import { expect, test } from 'vitest';
 import { runTool } from '../cli/program.ts';

@@ -5,7 +5,7 @@ import { describe, expect, test } from 'vitest';
 import { isBusy, type Activity } from '../tools/simulator/busy.ts';
 import { simulate } from '../tools/simulator/simulation.ts';
 import { expectNoLostFields } from '../network/rpc/lost-fields.ts';
-import { basic, keptSeeds } from './kept-seeds.ts';
+import { basic } from './kept-seeds.ts';
 
 const program = fileURLToPath(new URL('../tools/main.ts', import.meta.url));
 
@@ -144,9 +144,4 @@ test.each([
   const swarm = { seconds: 6, faults: ['isolate silent leader' as const], faultEveryMs: 500, nodes: 3, quiesceTicks };
   const { faults, violation } = await simulate({ seed: 6, swarm: { ...basic, ...swarm } });
   expect([violation, (faults.get('isolate silent leader') ?? 0) > 0]).toEqual([undefined, happens]);
-});
-
-test.each(keptSeeds)('seed $seed: $title', async ({ seed, swarm }) => {
-  const { violation } = await simulate({ seed, swarm });
-  expect(violation).toBeUndefined();
 });

@@ -5,7 +5,7 @@ import type { PeerTls } from '../../../src/network/transport/peer-tls.ts';
 import type { TcpTransport } from '../../../src/network/transport/tcp-transport.ts';
 import { issue, openCertificates, writePem } from '../sockets/pki.ts';
 import { transportContract, type ContractNetwork } from './contract.ts';
-import { addressOf, quickConfig, startNode, type Witness } from './world.ts';
+import { addressOf, quickConfig, startNode } from './world.ts';
 
 transportContract('TCP', () => tcpNetwork(() => Promise.resolve(undefined)));
 transportContract('TLS', () => tcpNetwork(requiredTls));

@@ -1,0 +1,4 @@
+import { storyFiles } from './story-files.ts';
+import { testWithBugs } from './story.ts';
+
+await testWithBugs(storyFiles.keys);
