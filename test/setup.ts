@@ -1,8 +1,9 @@
-/** Runs before each test file, steadies distances, and makes fast-check and `Math.random` follow the seed. */
+/** Runs before each test file, steadies distances, measures CPU time, and makes fast-check and `Math.random` follow the seed. */
+import { readFileSync } from 'node:fs';
 import { basename } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import * as fc from 'fast-check';
-import { beforeEach, expect } from 'vitest';
+import { afterAll, beforeEach, expect } from 'vitest';
 import { seed, seededRandom } from './seed.ts';
 import './steady-distances.ts';
 
@@ -25,3 +26,15 @@ Math.random = () => random.next();
 beforeEach(({ task }) => {
   random = seededRandom(task.fullName);
 });
+
+// For `config/test/ci/record-durations.ts`.
+if (process.platform === 'linux') {
+  const beforeMs = cpuMs();
+  afterAll(({}, file) => void Object.assign(file.meta, { cpuMs: cpuMs() - beforeMs }));
+}
+
+/** The user and system time of this process and of its children that have exited. */
+function cpuMs(): number {
+  const fields = readFileSync('/proc/self/stat', 'utf8').split(') ').at(-1)!.split(' ');
+  return fields.slice(11, 15).reduce((sum, ticks) => sum + 10 * Number(ticks), 0);
+}

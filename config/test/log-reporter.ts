@@ -18,6 +18,7 @@ export default class LogReporter implements Reporter {
     const { duration, collectDuration } = module.diagnostic();
     append(module.relativeModuleId, {
       durationMs: collectDuration + duration,
+      cpuMs: (module.meta() as { readonly cpuMs?: number }).cpuMs,
       passed,
       skipped: tests.length - passed - failed.length,
       failures: [

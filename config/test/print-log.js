@@ -1,4 +1,4 @@
-/** `print-log.js LOG`: prints the failures, the slowest files and the totals of the runs that `log-reporter.ts` logged. */
+/** `print-log.js LOG`: prints the failures, the skips, the slowest files and the totals of the runs that `log-reporter.ts` logged. */
 import { readFileSync } from 'node:fs';
 
 /** CI keeps only the end of its output, so one broken file must not displace the others. */
@@ -17,6 +17,7 @@ for (const { name, failures } of files) {
   }
   if (failures.length > failuresPerFileMax) console.log(`\n${failures.length - failuresPerFileMax} more in that file`);
 }
+for (const { name, skipped } of files) if (skipped > 0) console.log(`\nSKIPPED ${skipped} in ${name}`);
 printSlowest('The slowest simulated files, which also wait for spare CPU time:', files.filter(isSimulated), 3);
 printSlowest(
   'The ten slowest files:',

@@ -1,13 +1,11 @@
 /** The seed of random tests, `npm run test:soak`, and the summary with which CI ends. */
 import { spawnSync } from 'node:child_process';
-import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { randomTests } from '../config/test/random-tests.js';
+import { randomTests } from '../../config/test/random-tests.js';
+import { createSmallProject, root } from './small-project.ts';
 
-const root = fileURLToPath(new URL('..', import.meta.url));
 /** A checkout with the real configuration and two tests. */
 let project: string;
 
@@ -22,22 +20,7 @@ const failingTest = `
 const passingTest = 'import * as fc from "fast-check"; import { test } from "vitest"; test("passes", () => fc.nat());';
 
 beforeAll(() => {
-  project = mkdtempSync(join(tmpdir(), 'flotilla-soak-'));
-  mkdirSync(join(project, 'test'));
-  // Vitest keeps its cache in `node_modules`, and must not clear that of the running suite.
-  mkdirSync(join(project, 'node_modules'));
-  const packages = ['.bin', 'commander', 'fast-check', 'vitest'].map((name) => `node_modules/${name}`);
-  for (const path of ['src', ...packages]) symlinkSync(join(root, path), join(project, path), 'junction');
-  for (const path of [
-    'config',
-    'package.json',
-    'tsconfig.json',
-    'test/setup.ts',
-    'test/steady-distances.ts',
-    join('test', 'seed.ts'),
-  ]) {
-    cpSync(join(root, path), join(project, path), { recursive: true });
-  }
+  project = createSmallProject();
   // With single quotes above, this file would itself count as a random test.
   writeFileSync(join(project, 'test/fails.test.ts'), failingTest.replaceAll('"', "'"));
   writeFileSync(join(project, 'test/passes.test.ts'), passingTest.replaceAll('"', "'"));
