@@ -199,7 +199,7 @@ const modules = {
   },
   'network/sockets': { values: shared, packages: ['node:'] },
   'network/transport': {
-    values: ['core/raft/types', 'core/kv/types', 'network/sockets', ...shared],
+    values: ['core/raft/types', 'core/kv/types', 'api/member-fields', 'network/sockets', ...shared],
     packages: ['node:', '@msgpack/msgpack'],
   },
   'network/rpc': { values: ['core/raft/types', 'core/kv/types', ...shared], packages: ['valibot'] },

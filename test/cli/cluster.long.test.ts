@@ -258,7 +258,7 @@ describe('node prepare-stop', () => {
   const words = ['node', 'prepare-stop', 'n1'];
   const notYet = (allStopping: boolean) => ok({ mayStop: false, allStopping, reason: 'n2 is about to stop' });
   const cluster =
-    (decide: Script, { roles = ['admin'], versions = ['0.9.0', '0.8.0'] } = {}): Script =>
+    (decide: Script, { roles = ['admin'], versions = ['0.10.0', '0.9.0'] } = {}): Script =>
     (request, ...rest) => {
       const { pathname } = request.url;
       if (pathname === '/v1/auth/self') return ok({ id: 'a', name: 'a', roles, read: [], write: [], required: true });
@@ -286,9 +286,9 @@ describe('node prepare-stop', () => {
     expect(await flotilla([...words, '--dry-run'], script)).toMatchObject({ code: 4, asked });
   });
 
-  it('refuses while another node runs a version before 0.8, but lets that node stop', async () => {
-    const script = cluster(() => ok({ mayStop: true, allStopping: false }), { versions: ['0.8.0', '0.7.0'] });
-    const stderr = expect.stringContaining('n2 runs a version before 0.8') as string;
+  it('refuses while another node runs a version before 0.9, but lets that node stop', async () => {
+    const script = cluster(() => ok({ mayStop: true, allStopping: false }), { versions: ['0.9.0', '0.8.0'] });
+    const stderr = expect.stringContaining('n2 runs a version before 0.9') as string;
     expect(await flotilla(words, script)).toMatchObject({ code: 4, stderr });
     expect(await flotilla(['node', 'prepare-stop', 'n2'], script)).toMatchObject({ code: 0 });
   });

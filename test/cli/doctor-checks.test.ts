@@ -43,7 +43,7 @@ function observation(changes: Changes): Observation {
   const partition = { id: 1, range: [0, 1], leader: 'n1', term: 1, commitIndex: 1, appliedIndex: 1 } as const;
   const figures = {
     reachable: true,
-    version: '0.8.0',
+    version: '0.9.0',
     timeMs: nowMs,
     disk: { freeBytes: 50 * GiB, totalBytes: 100 * GiB },
     descriptors: { open: 100, limit: 65_536 },
@@ -128,8 +128,8 @@ it.each<[Changes, RegExp]>([
   [{ replica: { lag: 10_001 } }, /^warn redundancy: a follower lags/],
   [{ pending: 2 }, /^warn redundancy: .*not reached in 2 partitions.*flotilla ops/],
   [{ stats: { leaders: 'together' } }, /^warn leaders: .*"together" on n2, but "spread" on n1, n3 .*same value/],
-  [{ stats: { version: '0.9.0' } }, /^warn versions: 0\.8\.0 on n1, n3; 0\.9\.0 on n2/],
-  [{ stats: { version: '0.7.0' } }, /^warn versions: .*cannot run beside one before 0\.8/],
+  [{ stats: { version: '0.10.0' } }, /^warn versions: 0\.9\.0 on n1, n3; 0\.10\.0 on n2/],
+  [{ stats: { version: '0.8.0' } }, /^warn versions: .*cannot run beside one before 0\.9/],
   [{ all: { upgrade: { state: 'pending' } as UpgradeStatus } }, /^warn versions: .*upgrade finalize/],
   [{ stats: { certificate: expiring(13.5) } }, /^warn certificates: n2: expires in 13 days.*cert renew/],
   [{ stats: { certificate: expiring(-1) } }, /^fail certificates: n2: expired/],
@@ -330,7 +330,7 @@ describe('through a tunnel, which reaches no advertised address', () => {
   function reachability(ofSecond: Partial<NodeStats>, isUnreachable = true): string[] {
     const figures = {
       reachable: true,
-      version: '0.8.0',
+      version: '0.9.0',
       routing: 'forward',
       readiness: { reasons: [], warnings: [] },
     } as const;

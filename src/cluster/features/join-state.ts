@@ -13,8 +13,7 @@ const joinStateSchema = v.variant('phase', [
     nonce: v.string(),
     clusterName: v.string(),
     levels: levelReportSchema,
-    /** Only a version before 0.8 omits it, and such a node may not join. */
-    space: field.lenient(nodeSpaceSchema),
+    space: nodeSpaceSchema,
   }),
   v.object({ phase: v.literal('member'), clusterId: v.string(), incarnation: field.count, levels: levelReportSchema }),
 ]);

@@ -17,29 +17,14 @@ const nodeIdPattern = /^[A-Za-z0-9._-]{1,64}$/;
 const hexPattern = /^[0-9a-f]{32}$/;
 const noCluster = '0'.repeat(2 * idBytes);
 const reasonBytesMax = 512;
-/**
- * The bits of the extension's first byte. No version before 0.8 sets the first one. A node of 0.8 also takes it to mean
- * that the sender checks `body_length` after a redirect.
- */
-const supportedVersionBit = 0x80;
+/** The bits of the extension's first byte. A node of 0.9 refuses a hello without the first one. */
+const since08Bit = 0x80;
 const probeBit = 0x40;
+const since010Bit = 0x20;
+const extensionBytes = 1;
 
 export function helloBytes(hello: Hello): number {
-  return (
-    4 +
-    2 +
-    2 +
-    1 +
-    idBytes +
-    1 +
-    hello.nodeId.length +
-    1 +
-    hello.to.length +
-    8 +
-    idBytes +
-    2 +
-    extensionOf(hello).length
-  );
+  return 4 + 2 + 2 + 1 + idBytes + 1 + hello.nodeId.length + 1 + hello.to.length + 8 + idBytes + 2 + extensionBytes;
 }
 
 /** Writes the payload at `at`; returns its end. */
@@ -62,15 +47,8 @@ export function encodeHello(page: Buffer, at: number, hello: Hello): number {
   writeU64(page, hello.startCount, at);
   at += 8;
   at += page.write(hello.nonce, at, 'hex');
-  const extension = extensionOf(hello);
-  at = page.writeUInt16BE(extension.length, at);
-  page.set(extension, at);
-  return at + extension.length;
-}
-
-function extensionOf({ mayBeTooOld, isProbe }: Hello): readonly number[] {
-  const flags = (mayBeTooOld ? 0 : supportedVersionBit) | (isProbe ? probeBit : 0);
-  return flags === 0 ? [] : [flags];
+  at = page.writeUInt16BE(extensionBytes, at);
+  return page.writeUInt8(since08Bit | (hello.isProbe ? probeBit : 0) | (hello.mayBeTooOld ? 0 : since010Bit), at);
 }
 
 /** Throws a WireError. Ignores the bits and bytes of the extension that it does not know. */
@@ -98,7 +76,7 @@ export function decodeHello(reader: WireReader): Hello {
     to,
     startCount,
     nonce,
-    ...((flags & supportedVersionBit) === 0 && { mayBeTooOld: true }),
+    ...((flags & since010Bit) === 0 && { mayBeTooOld: true }),
     ...((flags & probeBit) !== 0 && { isProbe: true }),
   };
 }

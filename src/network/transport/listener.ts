@@ -12,9 +12,10 @@ import type { Hello, PeerLane } from '../../core/ports/transport.ts';
 import { PeerConnection } from './connection.ts';
 import { carriesRaft, helloTo, maybeReportOtherCluster, refusalOf, type TransportContext } from './context.ts';
 import type { Frame } from './frames.ts';
-import { congestionReasons } from '../../core/ports/failure-reasons.ts';
+import { congestionReasons, notServingReasons } from '../../core/ports/failure-reasons.ts';
 import { encodeTransient } from './payloads.ts';
 import { createPeerAcceptor, impersonation, revocation } from './peer-tls.ts';
+import { readOnlyKinds } from './peer-versions.ts';
 import { acceptProbe } from './probe.ts';
 
 /** The peer listener could not start. `code` is stable, and the message includes the address. */
@@ -47,11 +48,20 @@ interface Inbound {
   readonly carriesRaft: boolean;
   /** At the handshake, the peer named no cluster and was unknown here. */
   readonly isNonMember: boolean;
+  /** Set until the peer's version is known to be supported. */
+  versionCheck: VersionCheck | undefined;
   requestsRunning: number;
   /** When the last pong or receipt was sent. */
   confirmedAtMs: number;
   /** The connection predates the cluster id, and closes once no request is running. */
   draining: boolean;
+}
+
+interface VersionCheck {
+  readonly hello: Hello;
+  /** Requests wait for this. It resolves at the verdict, when the connection closes, or after the handshake's timeout. */
+  readonly waited: Promise<void>;
+  readonly stopWaiting: () => void;
 }
 
 export interface ListenerPeers {
@@ -128,6 +138,20 @@ export class PeerListener {
     }
   }
 
+  /** Call it when a probe has shown the version of a process of `peer`. */
+  applyVersionVerdict(peer: NodeId): void {
+    for (const inbound of [...this.#established]) {
+      const check = inbound.versionCheck;
+      if (inbound.peer !== peer || check === undefined) continue;
+      const refusal = this.#versionRefusal(check.hello);
+      if (refusal !== undefined) inbound.connection.close(refusal);
+      if (!this.#context.versions.isSupported(check.hello)) continue;
+      inbound.versionCheck = undefined;
+      check.stopWaiting();
+      this.#maybeAddRaftSource(inbound);
+    }
+  }
+
   /** Closes each connection once its running requests have been answered. */
   drain(reason: string): void {
     for (const connection of [...this.#pending]) connection.close(reason);
@@ -201,7 +225,8 @@ export class PeerListener {
         ? 'the first frame must be a hello'
         : (impersonation(connection.socket, hello.nodeId) ??
           revocation(connection.socket, this.#context.exclusions) ??
-          refusalOf(hello, this.#context));
+          refusalOf(hello, this.#context) ??
+          this.#versionRefusal(hello));
     if (hello === undefined || refusal !== undefined) {
       const reason = refusal ?? '';
       this.#context.warnings.warn('handshake_failed', 'peer refused', { peer: hello?.nodeId, remote, reason });
@@ -210,6 +235,14 @@ export class PeerListener {
       return undefined;
     }
     return this.#establish(connection, hello);
+  }
+
+  /**
+   * Safety: a node without a cluster id may be checking whether its directory is stale. If it were refused, it would pass
+   * that check, and might pass it again after its upgrade. So it keeps its connection, for `readOnlyKinds` only.
+   */
+  #versionRefusal(hello: Hello): string | undefined {
+    return hello.clusterId === undefined ? undefined : this.#context.versions.refusalOf(hello);
   }
 
   #isNonMember({ clusterId, nodeId }: Hello): boolean {
@@ -246,21 +279,39 @@ export class PeerListener {
       connection,
       carriesRaft: carriesRaft(self, hello),
       isNonMember: this.#isNonMember(hello),
+      versionCheck: this.#maybeBeginVersionCheck(hello),
       requestsRunning: 0,
       confirmedAtMs: this.#context.clock.monotonicMs(),
       draining: false,
     };
     this.#established.add(inbound);
     this.#peers.onHandshake(peer);
-    if (lane === 'main' && inbound.carriesRaft) {
-      this.#raftSources.set(peer, inbound);
-      this.#context.handlers.onInboundChanged?.(peer);
-    }
+    this.#maybeAddRaftSource(inbound);
     return inbound;
+  }
+
+  /** A listener cannot ask on its own connection. The probe follows this node's dial, or the peer's announcement. */
+  #maybeBeginVersionCheck(hello: Hello): VersionCheck | undefined {
+    const { versions, clock, config } = this.#context;
+    if (versions.isSupported(hello)) return undefined;
+    const { promise: waited, resolve }: PromiseWithResolvers<void> = Promise.withResolvers();
+    const cancelTimeout = clock.after(config.handshakeTimeoutMs, resolve);
+    const stopWaiting = (): void => {
+      cancelTimeout();
+      resolve();
+    };
+    return { hello, waited, stopWaiting };
+  }
+
+  #maybeAddRaftSource(inbound: Inbound): void {
+    if (inbound.lane !== 'main' || !inbound.carriesRaft || inbound.versionCheck !== undefined) return;
+    this.#raftSources.set(inbound.peer, inbound);
+    this.#context.handlers.onInboundChanged?.(inbound.peer);
   }
 
   #forget(inbound: Inbound): void {
     this.#established.delete(inbound);
+    inbound.versionCheck?.stopWaiting();
     if (this.#raftSources.get(inbound.peer) !== inbound) return;
     this.#raftSources.delete(inbound.peer);
     this.#context.handlers.onInboundChanged?.(inbound.peer);
@@ -276,6 +327,8 @@ export class PeerListener {
           warnings.warn('raft_before_formation', 'Raft messages outside a formed cluster: dropped', { peer });
           return;
         }
+        // Safety: see peer-versions.ts. Raft resends what is dropped.
+        if (inbound.versionCheck !== undefined) return;
         for (const { partition, message } of frame.envelopes) handlers.onMessage(peer, partition, message);
         return;
       case 'request':
@@ -342,8 +395,11 @@ export class PeerListener {
     });
   }
 
-  async #respond({ peer, lane, connection }: Inbound, { id, kind, payload }: ReceivedRequest): Promise<void> {
+  async #respond(inbound: Inbound, request: ReceivedRequest): Promise<void> {
+    const { peer, lane, connection } = inbound;
+    const { id, kind, payload } = request;
     try {
+      if (inbound.versionCheck !== undefined && !readOnlyKinds.has(kind)) await this.#awaitVersion(inbound, request);
       const result = await this.#context.handlers.onRequest(peer, kind, payload, lane);
       const sent = connection.sendResponse(id, encodeTransient(result));
       // Without a failure frame, the caller would wait until its timeout.
@@ -354,6 +410,14 @@ export class PeerListener {
       if (error instanceof AssertionError) throw error;
       connection.sendFailure(id, errorMessage(error));
     }
+  }
+
+  /** Rejects unless the peer proves to be supported. The reason tells the caller that its request had no effect. */
+  async #awaitVersion(inbound: Inbound, request: ReceivedRequest): Promise<void> {
+    this.#context.versions.maybeProbeAnnounced(inbound.peer, request);
+    await inbound.versionCheck?.waited;
+    if (inbound.versionCheck === undefined) return;
+    throw new Error(`${notServingReasons.starting}: it has not found ${inbound.peer} to run a supported version`);
   }
 
   #endIfDrained({ draining, requestsRunning, connection }: Inbound): void {

@@ -1,5 +1,6 @@
 /** A node runs beside nodes of the last release, and of no earlier one. */
-const oldestPeer = { major: 0, minor: 8 } as const;
+const oldestPeer = { major: 0, minor: 9 } as const;
+export const oldestPeerVersion = `${oldestPeer.major}.${oldestPeer.minor}`;
 
 /** `version` is that of the package, as a node reports it. */
 export function isTooOld(version: string): boolean {
@@ -9,9 +10,12 @@ export function isTooOld(version: string): boolean {
 
 /** Both nodes log this refusal, so it must make sense on either. */
 export function tooOldVersion(nodeId: string): string {
-  const oldest = `${oldestPeer.major}.${oldestPeer.minor}`;
   return (
-    `${nodeId} runs a version before ${oldest}, which cannot run beside the new one: upgrade every node to ${oldest} ` +
-    'first, or stop all nodes and start them on the new version'
+    `${nodeId} runs a version before ${oldestPeerVersion}, which cannot run beside the new one: upgrade every node to ` +
+    `${oldestPeerVersion} first, or stop all nodes and start them on the new version`
   );
+}
+
+export function tooOldToJoin(nodeId: string): string {
+  return `${nodeId} runs a version before ${oldestPeerVersion}: upgrade it, and let it join again`;
 }

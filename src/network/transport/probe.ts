@@ -1,6 +1,6 @@
 /**
- * A probe is a short-lived connection that carries one request between nodes of different clusters. Its hello names the
- * sender's cluster, so a version without probes refuses it.
+ * A probe is a short-lived connection that carries one request between nodes of different clusters. A probe without a
+ * request shows the version of a peer (`peer-versions.ts`).
  *
  * Safety: both ends check certificates as on any connection, but neither records the other as a peer. So a probe cannot
  * displace a member of the same name, and it reaches no handler but `onProbe`.
@@ -29,7 +29,12 @@ export interface Probe {
   readonly close: (reason: string) => void;
 }
 
-export function sendProbe(context: TransportContext, { address, kind, payload, timeoutMs }: ProbeRequest): Probe {
+/** Without a request, the probe ends after the handshake. */
+export function sendProbe(
+  context: TransportContext,
+  address: PeerAddress,
+  request?: Omit<ProbeRequest, 'address'>,
+): Probe {
   let onUp = (): void => undefined;
   let onEnded = (_reason: string): void => undefined;
   const connected = new Promise<void>((resolve, reject) => {
@@ -44,7 +49,7 @@ export function sendProbe(context: TransportContext, { address, kind, payload, t
     onEnded(reason);
   };
   const response = connected
-    .then(() => outbound.request(encodeRequest(kind, payload, 'main'), timeoutMs))
+    .then(() => request && outbound.request(encodeRequest(request.kind, request.payload, 'main'), request.timeoutMs))
     .finally(() => close('the probe has ended'));
   return { response, close };
 }

@@ -47,7 +47,9 @@ export interface MetadataHostOptions {
   readonly groups: LocalGroups;
   /** The replicas that a split runs on. */
   readonly local: LeadershipPorts;
-  readonly knowledge: LeaderSources & { readonly transport: Pick<Transport, 'request' | 'connected' | 'linked'> };
+  readonly knowledge: LeaderSources & {
+    readonly transport: Pick<Transport, 'request' | 'connected' | 'linked' | 'isTooOld'>;
+  };
   readonly transfers: LeaderTransfers;
   readonly fitness: LeaderFitness;
   readonly reports: () => Promise<StatusReports>;

@@ -113,6 +113,8 @@ export interface NodeTransport extends Transport {
 export interface TransportBinding {
   readonly self: Pick<NodeIdentity, 'nodeId' | 'startCount' | 'nonce'> & Pick<Hello, 'clusterId' | 'featureLevel'>;
   readonly handlers: TransportHandlers;
+  /** See `TransportOptions.acceptsAnyVersion`. */
+  readonly acceptsAnyVersion?: true;
   readonly exclusions?: Exclusions | undefined;
   readonly verifyHello: (hello: Hello) => string | undefined;
 }

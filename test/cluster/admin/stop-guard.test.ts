@@ -42,7 +42,6 @@ function ask(
   const guard = new StopGuard({
     nodeId: first,
     map,
-    tooOldPeers: new Set(),
     transport: {
       request: (to) => (down.includes(to) ? Promise.reject(new Error('timeout')) : Promise.resolve('none')),
     },

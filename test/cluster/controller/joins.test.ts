@@ -20,10 +20,19 @@ describe('the check before a join', () => {
     expect([world.contacts, world.written]).toEqual([['n4 127.0.0.1:7104', 'n4'], []]);
   });
 
-  test('refuses a node before 0.8, which reports no disk space', async () => {
-    const joiner = world.join('n4');
-    joiner.state = { ...joiner.state, space: undefined } as never;
-    expect(await world.check(addition('n4'))).toBe('n4 runs a version before 0.8: upgrade it, and let it join again');
+  test('refuses a node that is too old', async () => {
+    world.tooOld.add('n4');
+    expect(await world.check(addition('n4'))).toBe('n4 runs a version before 0.9: upgrade it, and let it join again');
+  });
+
+  test('names the version of a node that has restarted on one that is too old since its check', async () => {
+    await world.asked();
+    world.up.delete('n4');
+    world.tooOld.add('n4');
+    await world.step();
+    await world.clock.advance(60_000);
+    await world.step();
+    expect([...world.joins.blockedNodes.lasting()]).toMatchObject([['n4', { remedy: 'Upgrade n4.' }]]);
   });
 
   test('waits a while for the node', async () => {

@@ -196,9 +196,13 @@ export class MetadataWorld {
     return this.state.balance?.revision ?? 0;
   }
 
+  /** The nodes that the transport refuses for their version. */
+  readonly tooOld = new Set<string>();
+
   readonly transport = {
     connected: (to: NodeId) => this.up.has(to),
     linked: (to: NodeId) => this.up.has(to),
+    isTooOld: (to: NodeId) => this.tooOld.has(to),
     request: async (to: NodeId, kind: string, payload: unknown): Promise<unknown> => {
       const joiner = this.joiners.get(to);
       if (!this.up.has(to) || joiner === undefined) throw failure(false);

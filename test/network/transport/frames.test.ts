@@ -27,25 +27,25 @@ describe('the bytes of each frame', () => {
       'hello',
       { type: 'hello', hello: helloFrom(nodeA, nodeB) },
       helloFrame(helloFrom(nodeA, nodeB)),
-      `00000039 2d359e92 01 ${helloHex} 0001 80`,
+      `00000039 165bbe5a 01 ${helloHex} 0001 a0`,
     ],
     [
-      'hello of a version before 0.8',
+      'hello of 0.9',
       { type: 'hello', hello: helloFrom(nodeA, nodeB, { mayBeTooOld: true }) },
       helloFrame(helloFrom(nodeA, nodeB, { mayBeTooOld: true })),
-      `00000038 4f1c5fcf 01 ${helloHex} 0000`,
+      `00000039 2d359e92 01 ${helloHex} 0001 80`,
     ],
     [
       'hello of a node not formed yet',
       { type: 'hello', hello: unformed },
       helloFrame(unformed),
-      `0000003e 790b4416 01 ${unformedHex} 0001 80`,
+      `0000003e 426564de 01 ${unformedHex} 0001 a0`,
     ],
     [
       'hello of a bulk connection',
       { type: 'hello', hello: helloFrom(nodeA, nodeB, { lane: 'bulk' }) },
       helloFrame(helloFrom(nodeA, nodeB, { lane: 'bulk' })),
-      `00000039 6be7abf6 01 ${helloHex.replace('0001 01', '0001 02')} 0001 80`,
+      `00000039 50898b3e 01 ${helloHex.replace('0001 01', '0001 02')} 0001 a0`,
     ],
     [
       'refusal',
@@ -199,9 +199,17 @@ describe('the receiver refuses', () => {
     expect(received(changed(7, 9))).toHaveLength(1);
   });
 
+  it('takes a hello without an extension for that of an older version', () => {
+    const payload = helloFrame(helloFrom(nodeA, nodeB)).subarray(9);
+    const bare = Buffer.concat([payload.subarray(0, -3), Buffer.alloc(2)]);
+    expect(received(plainFrame(FrameType.hello, bare))).toEqual([
+      { type: 'hello', hello: helloFrom(nodeA, nodeB, { mayBeTooOld: true }) },
+    ]);
+  });
+
   it('accepts a hello with an extension that it does not know', () => {
     const payload = helloFrame(helloFrom(nodeA, nodeB)).subarray(9);
-    const withBlob = Buffer.concat([payload.subarray(0, -3), Buffer.from([0, 3, 0x81, 2, 3])]);
+    const withBlob = Buffer.concat([payload.subarray(0, -3), Buffer.from([0, 3, 0xa1, 2, 3])]);
     expect(received(plainFrame(FrameType.hello, withBlob))).toEqual([
       { type: 'hello', hello: helloFrom(nodeA, nodeB) },
     ]);

@@ -112,7 +112,6 @@ describe('a handshake is refused, with the reason to the peer and to the log,', 
     ['from another cluster', helloFrom(nodeB, nodeA, { clusterId: otherClusterId }), otherClusterId],
     ['meant for another node', helloFrom(nodeB, nodeC), 'this is node a, not c'],
     ["under the node's own name", helloFrom(nodeA, nodeA), 'two nodes have that name'],
-    ['from a version before 0.8', helloFrom(nodeB, nodeA, { mayBeTooOld: true }), 'upgrade every node to 0.8 first'],
     ['of an old startCount', helloFrom(nodeB, nodeA, { startCount: 4 }), 'startCount 4 is an old copy'],
   ];
 
@@ -124,7 +123,7 @@ describe('a handshake is refused, with the reason to the peer and to the log,', 
     expect(warnings).toMatchObject([{ kind: 'handshake_failed', reason: expect.stringContaining(reason) as string }]);
   });
 
-  it.each(cases.slice(0, 4))('by the dialing node, when the response comes %s', async (_, hello) => {
+  it.each(cases.slice(0, 3))('by the dialing node, when the response comes %s', async (_, hello) => {
     await startA({ verifyHello });
     const listener = await rawListener(welcomes(hello.nodeId, hello.to, hello));
     cleanUps.push(() => listener.close());
@@ -133,14 +132,6 @@ describe('a handshake is refused, with the reason to the peer and to the log,', 
     expect(witness.peerEvents).toEqual([]);
     expect(node.connected(nodeB)).toBe(false);
     expect(warnings).toMatchObject([{ kind: 'handshake_failed', peer: nodeB }]);
-  });
-
-  it('by a node without a cluster, for any peer that may be older than 0.8, but not by a member', async () => {
-    const joining = helloFrom(nodeB, nodeA, { clusterId: undefined, mayBeTooOld: true });
-    await startA({ self: { clusterId: undefined } });
-    expect((await RawPeer.shakeHands(node.port, joining)).frames).toMatchObject([{ type: 'refusal' }]);
-    node.setClusterId(otherClusterId);
-    expect((await RawPeer.shakeHands(node.port, joining)).frames).toMatchObject([{ type: 'hello' }]);
   });
 
   it('and Raft messages sent with the hello are dropped', async () => {

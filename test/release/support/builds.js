@@ -39,8 +39,8 @@ export const releases = [
 export const newestRelease = releases[releases.length - 1];
 export const newestVersion = '0.9.0';
 
-/** Version 0.7. It stays buildable, so that a test can show how nodes treat a version that is too old. */
-export const unsupportedRelease = 'b23f8b3b';
+/** Version 0.8. It stays buildable, so that a test can show how nodes treat a version that is too old. */
+export const unsupportedRelease = 'df280dc3';
 
 /** A release and all later ones. */
 export const releasesFrom = (/** @type {string} */ commit) => releases.slice(releases.indexOf(commit));

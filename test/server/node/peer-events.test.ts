@@ -23,7 +23,6 @@ test('a node that reopens its port after it joins is not down, but one that ends
     map,
     events,
     levels: { refusalOf: () => undefined },
-    tooOldPeers: new Set(),
     parts: { identity, logger: { info: () => undefined } },
   };
   const { handlers, verifyHello } = transportBinding(base as unknown as NodeBase, () => undefined);

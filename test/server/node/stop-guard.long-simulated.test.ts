@@ -142,7 +142,6 @@ test('a node whose reservation cannot be read counts as down, although it report
   const guard = new StopGuard({
     nodeId: n1,
     map,
-    tooOldPeers: new Set(),
     transport: { request: (to) => (to === n2 ? Promise.reject(new Error('timeout')) : Promise.resolve('none')) },
     reports: () => Promise.resolve(reports),
     statusTimeoutMs: 500,

@@ -10,6 +10,7 @@
  */
 import { nameGroup } from '../../../topology/replication.ts';
 import type { Logger } from '../../../base/logger.ts';
+import { tooOldToJoin } from '../../../network/transport/oldest-peer.ts';
 import { removalNotice } from '../../../network/transport/removal-notice.ts';
 import { isSameAddress } from '../../../api/url-scheme.ts';
 import type { PlacementConfig } from '../../../config/config.ts';
@@ -51,7 +52,7 @@ export interface JoinsPorts {
   readonly levels: Pick<NodeLevels, 'report'>;
   readonly identity: Pick<IdentityStore, 'authPromised'>;
   readonly clock: Clock;
-  readonly transport: Pick<Transport, 'request' | 'connected'>;
+  readonly transport: Pick<Transport, 'request' | 'connected' | 'isTooOld'>;
   /** Connects to a node that is not in the map yet. `undefined` drops that connection. */
   readonly contact: (nodeId: NodeId, peer: string | undefined) => void;
   readonly limits: Pick<PlacementConfig, 'stepTimeoutMs' | 'contactTimeoutMs' | 'stepMs'>;
@@ -75,6 +76,10 @@ export interface CheckedNode {
 
 function taken(nodeId: NodeId): string {
   return `the name ${nodeId} is already used by a member`;
+}
+
+function mustUpgrade(nodeId: NodeId, detail: string): BlockReason {
+  return { cause: 'other', detail, remedy: `Upgrade ${nodeId}.` };
 }
 
 const concurrentViewsMax = 16;
@@ -110,6 +115,7 @@ export class Joins {
     try {
       const state = await this.#stateOf(nodeId, deadlineAt);
       if (state === undefined) {
+        if (transport.isTooOld?.(nodeId)) return { refused: tooOldToJoin(nodeId) };
         const advice = 'start it with --join first, and check its peer address';
         return { refused: `no node named ${nodeId} responds at ${peer}: ${advice}`, mayPass: true };
       }
@@ -153,8 +159,7 @@ export class Joins {
     return taken(nodeId);
   }
 
-  #versionRefusal(nodeId: NodeId, { levels, space }: JoinState & { phase: 'joining' }): string | undefined {
-    if (space === undefined) return `${nodeId} runs a version before 0.8: upgrade it, and let it join again`;
+  #versionRefusal(nodeId: NodeId, { levels }: JoinState): string | undefined {
     const { supported } = levels;
     const required = this.#requiredLevel();
     return supported < required ? tooOld(nodeId, { supported, required }) : undefined;
@@ -230,6 +235,7 @@ export class Joins {
     if (wasHere && !(await this.#purged(nodeId, deadlineAt))) return undefined;
     const state = transport.connected(nodeId) ? await this.#stateOf(nodeId, deadlineAt) : undefined;
     if (state === undefined) {
+      if (transport.isTooOld?.(nodeId)) return mustUpgrade(nodeId, tooOldToJoin(nodeId));
       const down = nodeDown([nodeId]);
       return { ...down, remedy: `${down.remedy} To give up on it, run "flotilla node drain ${nodeId}".` };
     }
@@ -246,7 +252,7 @@ export class Joins {
     const tombstones = wasHere ? await this.#tombstones(nodeId, deadlineAt) : [];
     // The node may have restarted with an older build, or a raise may have begun, since it was checked.
     const tooOldDetail = this.#versionRefusal(nodeId, state);
-    if (tooOldDetail !== undefined) return { cause: 'other', detail: tooOldDetail, remedy: `Upgrade ${nodeId}.` };
+    if (tooOldDetail !== undefined) return mustUpgrade(nodeId, tooOldDetail);
     if ('cause' in tombstones) return tombstones;
     if (!(await this.#sendApproval(record, tombstones, deadlineAt)))
       return unexplained(`${nodeId} does not accept its admission`, nodeId);

@@ -75,7 +75,7 @@ export class DiskSurvey {
   }
 
   /** Adds a node that is not a member yet. */
-  including(nodeId: NodeId, space: NodeSpace | undefined): DiskSurvey {
+  including(nodeId: NodeId, space: NodeSpace): DiskSurvey {
     const spaces = new Map([...this.#measured.spaces, [nodeId, space]]);
     return new DiskSurvey(this.#ports, { ...this.#measured, spaces });
   }

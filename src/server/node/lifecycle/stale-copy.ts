@@ -108,6 +108,8 @@ export async function findStaleCopy(options: StaleCopyOptions): Promise<string |
       onPeerRefused: () => undefined,
       onDialFailed: (_peer, reason) => map && takeRemovalNotice(map, identity, reason),
     },
+    // Safety: a member that is too old to run beside this node may be the only one that has seen a later start.
+    acceptsAnyVersion: true,
     exclusions: map && exclusionsOf(map, identity),
     verifyHello: (hello) =>
       isForeign(hello.clusterId)

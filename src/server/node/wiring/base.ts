@@ -17,8 +17,6 @@ export interface NodeBase {
   readonly levels: NodeLevels;
   readonly events: EventLog;
   readonly otherClusters: OtherClusters;
-  /** The peers that the latest dial found running, and refused for their version. */
-  readonly tooOldPeers: Set<NodeId>;
   readonly replicaLimits: ReplicaOptions['limits'];
 }
 

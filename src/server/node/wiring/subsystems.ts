@@ -229,7 +229,6 @@ export function buildControl(base: Routing, readiness: () => Readiness) {
     nodeId,
     map,
     transport: relayed,
-    tooOldPeers: base.tooOldPeers,
     reports,
     statusTimeoutMs,
     clock,

@@ -93,6 +93,7 @@ describe('a current directory', () => {
     expect(world.found).toBeUndefined();
     expect(world.events).toEqual(['dials n2:7102 n3:7103', 'member.seen of n2', 'member.seen of n3', 'closed']);
     expect(world.binding.self).toEqual({ nodeId: 'n1', ...own, clusterId: undefined, featureLevel: supportedLevel });
+    expect(world.binding.acceptsAnyVersion).toBe(true);
     expect(world.clock.pendingTimers()).toBe(0);
   });
 
