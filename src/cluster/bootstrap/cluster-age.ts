@@ -1,6 +1,6 @@
 /**
- * A cluster id ends with the time of the bootstrap, so every member knows the age of its cluster without a record, and
- * versions before 0.9 pass it on unchanged. Their own ids are random throughout.
+ * A cluster id ends with the time of the bootstrap, so every member knows the age of its cluster without a record. The id
+ * of a cluster that was bootstrapped before 0.9 is random throughout.
  *
  * ```
  * 15 random hex digits | marker, 6 digits | wall time in ms since 1970, 11 digits

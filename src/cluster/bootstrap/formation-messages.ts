@@ -3,7 +3,7 @@ import * as v from 'valibot';
 import * as field from '../../network/rpc/fields.ts';
 import { refusedInFullSchema } from '../../network/rpc/refusal.ts';
 import { defineRpc, type Infer } from '../../network/rpc/schema.ts';
-import { levelOrBaseSchema, levelReportSchema } from '../features/level-report.ts';
+import { levelSchema, levelReportSchema } from '../features/level-report.ts';
 
 /** Whether an operator has asked a member that waits for one to create the cluster. */
 const permitSchema = v.picklist(['awaited', 'given']);
@@ -35,7 +35,7 @@ const prepareSchema = v.object({
   /** Identifies the start of the receiver for which the request is meant. */
   nonce: field.hex32,
   /** The feature level to promise. */
-  level: levelOrBaseSchema,
+  level: levelSchema,
 });
 export type PrepareRequest = Infer<typeof prepareSchema>;
 

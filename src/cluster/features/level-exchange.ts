@@ -17,7 +17,6 @@ import { memberNodes, type PartitionMap } from '../map/partition-map.ts';
 import { joinStateRpc } from './join-state.ts';
 import { levelReportSchema, storedLevelsSchema, type LevelReport } from './level-report.ts';
 import type { NodeLevels } from './node-levels.ts';
-import { isFields } from '../../base/shapes.ts';
 
 export interface LevelExchangePorts {
   readonly identity: Pick<IdentityStore, 'identity'>;
@@ -36,7 +35,7 @@ export type MemberLevels = ReadonlyMap<NodeId, LevelReport | undefined>;
 const levelRaiseRpc = defineRpc({
   name: 'level.raise',
   request: v.object({ clusterId: v.string(), levels: storedLevelsSchema }),
-  response: v.pipe(v.custom<unknown>(isFields), levelReportSchema),
+  response: levelReportSchema,
 });
 
 export class LevelExchange {

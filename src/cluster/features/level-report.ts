@@ -8,26 +8,21 @@ import type { Infer } from '../../network/rpc/schema.ts';
 
 export const levelSchema = v.pipe(field.count, v.minValue(baseLevel));
 
-export const levelOrBaseSchema = v.fallback(levelSchema, baseLevel);
-
 const sentLevelsSchema = v.object({
   /** The highest level of the running build. It proves nothing about the node's next start. */
-  supported: levelOrBaseSchema,
-  promised: levelOrBaseSchema,
-  active: levelOrBaseSchema,
+  supported: levelSchema,
+  promised: levelSchema,
+  active: levelSchema,
 });
 
 /** `active` <= `promised` <= `supported`. */
 export type LevelReport = Infer<typeof sentLevelsSchema>;
 
-export const levelReportSchema: Schema<LevelReport> = v.fallback(
-  v.pipe(sentLevelsSchema, v.transform(withActiveUpToPromised)),
-  { supported: baseLevel, promised: baseLevel, active: baseLevel },
-);
+export const levelReportSchema: Schema<LevelReport> = v.pipe(sentLevelsSchema, v.transform(withActiveUpToPromised));
 
-export const storedLevelsSchema: Schema<StoredLevels> = v.fallback(
-  v.pipe(v.object({ promised: levelOrBaseSchema, active: levelOrBaseSchema }), v.transform(withActiveUpToPromised)),
-  { promised: baseLevel, active: baseLevel },
+export const storedLevelsSchema: Schema<StoredLevels> = v.pipe(
+  v.object({ promised: levelSchema, active: levelSchema }),
+  v.transform(withActiveUpToPromised),
 );
 
 function withActiveUpToPromised<Levels extends StoredLevels>(levels: Levels): Levels {

@@ -66,7 +66,7 @@ export class Upgrade {
   /** Activates the level, by default the one that this node supports. Safe to repeat. */
   async finalize(deadlineAt: number, level = this.#ports.levels.report().supported): Promise<FinalizeOutcome> {
     const { levels, levelExchange, questions } = this.#ports;
-    // Checked here as well as on the leader, because a leader that runs an old build does not know the call.
+    // Checked here as well as on the leader, so that the blockers are named even while the metadata group has none.
     const refused = await this.#refusal(level);
     if (refused !== undefined) return refused;
     if (levels.active() < level) {

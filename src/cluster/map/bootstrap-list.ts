@@ -14,8 +14,7 @@ const nodeIdPattern = /^[A-Za-z0-9._-]{1,64}$/;
  */
 const autoLabel = '_auto';
 /**
- * An automatic factor that begins at 1 is stored in the same way. Version 0.8 reads it as a fixed factor of 1 and keeps
- * the list as it is, so the mark outlasts a rollback. A list that an earlier version wrote never has it.
+ * An automatic factor that begins at 1 is stored in the same way. A list that was written before 0.9 never has this label.
  */
 const autoFactorLabel = '_autoFactor';
 

@@ -189,7 +189,7 @@ export class LiveMap implements PartitionMap {
 
   /**
    * All records with a revision above `epoch`. The replication factor is always included: an epoch does not prove that
-   * a node has it, because older versions skip the record and still advance their epoch.
+   * a node has it, because a version that did not know the record may have skipped it and stored the later epoch.
    */
   changesSince(epoch: number): MapChange {
     const isNewer = ({ revision }: Revised<unknown>): boolean => revision > epoch;

@@ -82,7 +82,7 @@ export interface BalanceRecord {
   readonly sinceMs: number;
 }
 
-/** The members whose replicas are rebuilt elsewhere, because they have been down for too long. Version 0.8 ignores it. */
+/** The members whose replicas are rebuilt elsewhere, because they have been down for too long. */
 export interface LostRecord {
   readonly nodes: readonly NodeId[];
 }
@@ -146,7 +146,7 @@ export function membershipOf(startCount: number): number {
 /** Replaces the nonce of a node that was declared lost, so that no start from its earlier memberships is accepted. */
 export const givenUpNonce = 'f'.repeat(32);
 
-/** Lets a removed node join again. It is a nonce, not a new field, so that older nodes pass it on with the map. */
+/** Lets a removed node join again. It is stored as the nonce of the node's record. */
 export const anyStart = '*';
 
 /** Whether a removed node may join again: an administrator has readmitted it, or a forced recovery removed it. */

@@ -36,13 +36,13 @@ export interface PartitioningRecord {
   /** The cluster splits until it has at least this many partitions. */
   readonly count: number;
   readonly auto: boolean;
-  /** The count that `auto` has adopted for the nodes. Version 0.4 ignores this field and the next, and may drop them. */
+  /** The count that `auto` has adopted for the nodes. */
   readonly autoCount?: number | undefined;
   /** The least size at which `auto` splits a partition, if that is above the default. */
   readonly autoBytes?: number | undefined;
   /** Written from feature level 6 on. */
   readonly pause?: SplitPause | undefined;
-  /** Replicas are kept in teams. Written at any feature level: older versions ignore it, and may drop it. */
+  /** Replicas are kept in teams. Written at any feature level. */
   readonly teams?: boolean;
 }
 

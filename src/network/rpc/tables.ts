@@ -1,6 +1,6 @@
 /**
  * Sends a response that is a list of records as a table, which names each field once. It suits calls whose request is
- * null. The caller sends `{ table: true }` instead, without which a peer of 0.8 responds with the list.
+ * null.
  */
 import { fieldsOf, isFields, isListOf, type Fields } from '../../base/shapes.ts';
 import type { Caller, Rpc } from './rpc.ts';
@@ -19,7 +19,7 @@ export function registerTable<Response>(server: RpcRegistry, rpc: Rpc<null, Resp
 /** A transport for such calls. It turns the tables back into lists. */
 export function requestingTables(transport: Caller): Caller {
   return {
-    request: (to, kind, _null, ...rest) => transport.request(to, kind, { table: true }, ...rest).then(fromTable),
+    request: (...request) => transport.request(...request).then(fromTable),
   };
 }
 

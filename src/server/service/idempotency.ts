@@ -43,7 +43,7 @@ export interface DefaultIncrement extends IncrementOperation {
 }
 
 /**
- * Safety: 0.8 has the opposite default, and a retry may reach either version. So the digest leaves the default out.
+ * Safety: stored digests leave the default out, and so does a node of 0.9, which a retry may reach.
  * The first attempt to reach the log decides whether the lease is kept.
  */
 function asSent(request: Operation | TransactionCommand): Operation | TransactionCommand {

@@ -82,11 +82,6 @@ describe('a view', () => {
     expect(replica.executed).toEqual([]);
   });
 
-  test('tells a controller of 0.8 that it reports the progress of snapshots', async () => {
-    const response = await serve(led().node('n2').members, 'group.view', { partition, remainingMs: 100, payload: {} });
-    expect(JSON.stringify(response)).toContain('"reportsSnapshots":true');
-  });
-
   const wrong: readonly object[] = [
     { index: -1 },
     { configuration: 'none' },

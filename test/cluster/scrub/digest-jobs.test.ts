@@ -14,7 +14,7 @@ import { serveNow } from '../../network/rpc/serve.ts';
 const [n1, n2] = ['n1', 'n2'] as NodeId[] as [NodeId, NodeId];
 const [leader, here, third] = [1, 2, 3] as ReplicaId[] as [ReplicaId, ReplicaId, ReplicaId];
 const limits = { ...defaults.scrub, bytesPerSecondMax: 1000, pieceBytes: 100, trapTimeoutMs: 500, silenceMs: 2000 };
-const begun = { type: 'begun', knowsSlices: true };
+const begun = { type: 'begun' };
 const otherSum = Buffer.alloc(32, 1);
 
 class World {

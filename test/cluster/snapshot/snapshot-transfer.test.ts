@@ -36,14 +36,6 @@ describe('a snapshot transfer', () => {
     expect(world.clock.pendingTimers()).toBeLessThanOrEqual(world.sent.length); // of the requests alone
   });
 
-  it('asks a receiver of 0.8 for a window', async () => {
-    const world = new World();
-    world.source();
-    world.send();
-    await world.clock.advance(500);
-    expect(world.sent[0]?.payload).toMatchObject({ pipelined: true });
-  });
-
   it('pauses between chunks, in proportion to the time of the busier node', async () => {
     const spacingAt = async (readMs: number, stagingMs: number): Promise<number> => {
       const world = new World({ pauseFactor: 2, bytesPerSecondMax: 1e9 });

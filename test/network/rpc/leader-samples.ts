@@ -110,7 +110,7 @@ export const leaderSamples: readonly Sample[] = [
   samplesOf(
     served('group.view'),
     { partition, payload: {}, remainingMs: 5, passTo: 'n2' },
-    { type: 'answer', answer: { ...view, reportsSnapshots: true } },
+    { type: 'answer', answer: view },
     { type: 'not_leader', hint: null, hasRun: true },
   ),
   leaderCall(

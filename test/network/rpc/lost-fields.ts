@@ -9,9 +9,6 @@ const unneeded = [
   /\.previous\.isUnchanged$/,
   // The caller's transport turns a table back into a list, before the decoder sees it.
   / response\.(columns|rows)\./,
-  // Only a node of 0.8 reads these.
-  /^status request\.table$/,
-  /\.limitsTokens$/,
 ];
 
 /** Fails the surrounding suite if a field is lost. It applies to the nodes that start after its `beforeAll`. */

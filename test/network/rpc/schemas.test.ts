@@ -2,7 +2,6 @@
 import { decode } from '@msgpack/msgpack';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { baseLevel } from '../../../src/core/feature-levels.ts';
 import { isFields, type Fields } from '../../../src/base/shapes.ts';
 import { encodePayload } from '../../../src/network/transport/payloads.ts';
 import { leaderSamples } from './leader-samples.ts';
@@ -79,14 +78,12 @@ test('a call to a leader, and its response, keep their bytes when a third node p
 });
 
 const hex = 'a'.repeat(32);
-const base = { promised: baseLevel, active: baseLevel };
 const address = { http: 'http://n1:1', peer: 'n1:2', incarnation: 1, nonce: hex };
 const relayed = { to: 'n2', kind: 'status' };
 const penalty = { nodeId: 'n2', cause: 'slow' };
 
 test.each([
   ['member.address', address, { ...address, labelEdits: {} }],
-  ['level.raise', { clusterId: hex }, { clusterId: hex, levels: base }],
   [
     'level.raise',
     { clusterId: hex, levels: { promised: 2, active: 3 } },
@@ -106,7 +103,6 @@ test.each([
 test.each([
   ['auth.sync', { plaintext: [] }, { required: false, promised: false, plaintext: [] }],
   ['member.seen', { seen: { incarnation: 1 } }, { seen: { incarnation: 1, nonce: '' } }],
-  ['level.raise', {}, { supported: baseLevel, ...base }],
   ['split.status', { type: 'answer', answer: { phase: 'later' } }, { type: 'not_leader', hint: null, hasRun: true }],
   [
     'split.status',

@@ -1,4 +1,4 @@
-/** Status reports travel as tables, and as lists to and from nodes that do not know tables. */
+/** Status reports travel as tables. */
 import { decode, encode } from '@msgpack/msgpack';
 import { expect, test } from 'vitest';
 import { statusRpc } from '../../../src/cluster/admin/status.ts';

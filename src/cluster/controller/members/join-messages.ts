@@ -23,7 +23,7 @@ const approvalSchema = v.object({
   /** The node stores these in the write that makes it a member. */
   levels: storedLevelsSchema,
   /** The cluster requires tokens. Stored in the same write, so that the node never serves without them. */
-  authPromised: field.flag,
+  authPromised: v.boolean(),
   map: field.decodedBy(decodeMapChange),
   /** Committed configurations without this node. It must never host a replica id that they had already issued. */
   tombstones: v.array(tombstoneSchema),

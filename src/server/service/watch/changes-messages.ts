@@ -52,7 +52,7 @@ export function encodeChangesRequest({ partition, after, bytesMax, waitMs, range
  * have the version of their prepare.
  *
  * `transactions` lists the entries that belong to one: `[index]` for a whole transaction, `[index, id, begunBy]` for
- * a participant's share, and the number of participants after that for the home's. Nodes of 0.8 neither send nor read it.
+ * a participant's share, and the number of participants after that for the home's.
  */
 export function encodeChanges(response: ChangesResponse): Fields {
   if (response.type !== 'changes') return response;
