@@ -4,6 +4,9 @@ import { workingTree } from './support/builds.js';
 import { describeColumns } from './support/columns.js';
 import { recordedFacts } from './support/surface.js';
 
+/** Released tables that are gone. The changelog has the upgrade step of each. */
+const removedOnPurpose = [/^chaos: /];
+
 let current: Awaited<ReturnType<typeof describeColumns>>;
 
 beforeAll(async () => {
@@ -11,7 +14,7 @@ beforeAll(async () => {
 }, 300_000);
 
 test('no released column is renamed, moved or removed, and none is added', () => {
-  const released = recordedFacts('columns');
+  const released = recordedFacts('columns').filter((fact) => !removedOnPurpose.some((it) => it.test(fact)));
   expect(released.length).toBeGreaterThan(50);
   expect(released.filter((fact) => !current.facts.includes(fact))).toEqual([]);
 });

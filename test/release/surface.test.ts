@@ -8,13 +8,13 @@ import { recordedFacts, surfaces } from './support/surface.js';
 import { typeChanges } from './support/type-changes.ts';
 
 /** Released facts that no longer hold. The changelog has the upgrade step of each. */
-const changedOnPurpose = new Set<string>([]);
+const changedOnPurpose = [/^flotilla (sim|mutants|chaos|check)( |$)/];
 
 test.each(Object.entries(surfaces))('nothing released is missing: %s', async (name, describe) => {
   const current = new Set(await describe(workingTree));
   const released = recordedFacts(name);
   expect(released.length).toBeGreaterThan(10);
-  expect(released.filter((fact) => !current.has(fact) && !changedOnPurpose.has(fact))).toEqual([]);
+  expect(released.filter((fact) => !current.has(fact) && !changedOnPurpose.some((it) => it.test(fact)))).toEqual([]);
 });
 
 /** `client-package.long.test.ts` compares both packages with the newest release. */

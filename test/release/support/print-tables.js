@@ -103,9 +103,6 @@ async function printOfflineTables() {
   facts.push(`backup archive --list: ${columnsOf(heading)}, in rows of ${row.split(/ +/).length} words`);
   const settings = (await run(['config', '--set', 'nodeId=n7'])).stdout;
   facts.push(`config --set nodeId=n7: ${columnsOf(/^nodeId .*/m.exec(settings)[0])}`);
-  const { tableOf } = await load(build, 'chaos/table.js');
-  const { readTotals } = await load(build, 'chaos/totals.js');
-  facts.push(`chaos: ${columnsOf(tableOf(readTotals('absent.json'))[0])}`);
 }
 
 /**
