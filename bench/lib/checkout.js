@@ -5,14 +5,9 @@ import { fileURLToPath, pathToFileURL } from 'node:url';
 
 export const ownCheckout = fileURLToPath(new URL('../..', import.meta.url));
 
-/** Where the builds up to 0.8 have these folders. */
-const formerFolders = { chaos: 'testing/chaos', libraries: 'client' };
-
-/** The URL of a compiled module. `path` is relative to today's `dist/`. */
+/** The URL of a compiled module. `path` is relative to `dist/`. */
 export function builtUrl(path, checkout = ownCheckout) {
-  const [folder, ...rest] = path.split('/');
-  const found = existsSync(join(checkout, 'dist', folder)) ? folder : (formerFolders[folder] ?? folder);
-  return pathToFileURL(join(checkout, 'dist', found, ...rest)).href;
+  return pathToFileURL(join(checkout, 'dist', path)).href;
 }
 
 export function importBuilt(path, checkout) {
