@@ -1,6 +1,6 @@
 /**
- * Gives a file of contract tests its store: a client of a cluster, or an embedded store. Each file has a default, and
- * `embedded/contract.long.test.ts` and `libraries/libraries.long.test.ts` load files to repeat them on the other kind.
+ * Gives a file of contract tests its store: a client of a cluster, or an embedded store. The client's files use a cluster,
+ * and `embedded/contract.long.test.ts` loads them again to repeat them on an embedded store.
  */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, it } from 'vitest';
 import { connect, type Store } from '../../../src/client/connect.ts';
@@ -8,17 +8,12 @@ import { open } from '../../../src/embedded/open.ts';
 import { startCluster, type TestCluster } from '../../start-cluster.ts';
 
 /** Overrides the default of the files that are loaded afterwards. */
-export const source: { name?: 'connect' | 'open' } = {};
+export const source: { name?: 'open' } = {};
 
 /** For tests that need several nodes or clients. */
 export const clusterOnly = {
   it: (name: string, run: () => Promise<void>) => source.name !== 'open' && it(name, run),
   describe: (name: string, define: () => void) => source.name !== 'open' && describe(name, define),
-};
-
-/** For costly tests of a library's own logic, which a second kind of store would only repeat. */
-export const embeddedOnly = {
-  it: (name: string, run: () => Promise<void>) => source.name !== 'connect' && it(name, run),
 };
 
 /** For tests of a library, in which replication plays no part. Their large commits are slow on a busy machine. */
@@ -46,7 +41,7 @@ export function useStore(options: Options, assign: (store: Store) => void): Setu
 
 /** For a library on top of the store's calls. An embedded store runs it with much less work than a cluster. */
 export function useLibraryStore(assign: (store: Store) => void): Pick<Setup, 'storeToClose'> {
-  return source.name === 'connect' ? useClient(libraryCluster, assign) : useEmbedded(libraryCluster, assign);
+  return useEmbedded(libraryCluster, assign);
 }
 
 function useClient({ nodes = 3, partitions, client, clientPerTest }: Options, assign: (store: Store) => void): Setup {

@@ -1,4 +1,4 @@
-/** Collections, on an embedded store and, through `libraries/libraries.long.test.ts`, on a client. */
+/** Collections, on an embedded store. */
 import { randomUUID } from 'node:crypto';
 import * as v from 'valibot';
 import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
@@ -6,7 +6,7 @@ import { z } from 'zod';
 import { collection, type Item } from '../../../src/libraries/collections/collection.ts';
 import { FlotillaError, type Store, type Tx } from '../../../src/client/connect.ts';
 import { all, changedBeforeCommit, gate, intercepted } from '../../client/support/intercepted.ts';
-import { embeddedOnly, useLibraryStore } from '../../client/support/store-setup.ts';
+import { useLibraryStore } from '../../client/support/store-setup.ts';
 
 const schema = z.object({
   email: z.string().toLowerCase(),
@@ -222,7 +222,7 @@ describe('many records with TTLs', () => {
       Promise.all(numbers.map((n) => users.in(tx).insert(`u${n}`, member(n), { ttl: ttlOf(n) }))),
     );
 
-  embeddedOnly.it('do not hide the next record from a lookup when they have just expired', async () => {
+  it('do not hide the next record from a lookup when they have just expired', async () => {
     await users.buildIndexes();
     for (const part of range(4)) await insertAll(range(1200).slice(part * 300, part * 300 + 300), () => '1ms');
     await users.insert('v', member(-1));

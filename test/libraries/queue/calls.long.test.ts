@@ -1,4 +1,4 @@
-/** Looking up, cancelling, ordering, scheduling and pausing jobs, on a client and on an embedded store. */
+/** Looking up, cancelling, ordering, scheduling and pausing jobs, on an embedded store. */
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';

@@ -1,4 +1,4 @@
-/** Queues, on an embedded store and, through `libraries/libraries.long.test.ts`, on a client. */
+/** Queues, on an embedded store. */
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { syncBuiltinESMExports } from 'node:module';
@@ -10,7 +10,7 @@ import { queue, type Job, type Queue, type WorkOptions } from '../../../src/libr
 import { workerLimits } from '../../../src/libraries/queue/worker/limits.ts';
 import { all, gate, intercepted, type Interceptors } from '../../client/support/intercepted.ts';
 import { work } from './queue-workers.ts';
-import { embeddedOnly, useLibraryStore } from '../../client/support/store-setup.ts';
+import { useLibraryStore } from '../../client/support/store-setup.ts';
 
 const none = { waiting: 0, delayed: 0, active: 0, dead: 0 };
 const range = (length: number) => Array.from({ length }, (_, n) => n);
@@ -487,7 +487,7 @@ describe('a worker', () => {
     expect(errors).toEqual([]);
   });
 
-  embeddedOnly.it('reads each waiting key of a long queue about once', async () => {
+  it('reads each waiting key of a long queue about once', async () => {
     // Ids of one shard, more than a worker keeps in view.
     const keys = range(700).map((n) => [`q/jobs/{q.0}/${n}`, `q/waiting/{q.0}/${String(n).padStart(16, '0')}/${n}`]);
     const put = (some: string[][]) => store.batch(some.flat().map((key) => ({ op: 'put', key, value: '0' })));
