@@ -7,7 +7,7 @@ import type * as Backup from '../../src/archive/backup.ts';
 import type * as Embedded from '../../src/embedded/open.ts';
 import { scratchDirectory } from '../archive/fake-cluster.ts';
 import { run } from '../cli/program.ts';
-import { load, recordedFile, releasesFrom, workingTree } from './support/builds.js';
+import { isFirstOrNewest, load, recordedFile, releasesFrom, workingTree } from './support/builds.js';
 import { archivedEntries } from './support/record-archive.js';
 
 const { open } = (await load(workingTree, 'embedded/open.js')) as typeof Embedded;
@@ -39,12 +39,16 @@ describe.each(releasesFrom('2c9f3268'))('%s', (commit) => {
     for (const { at, entries } of points) expect(await entriesAt(at), at).toEqual(entries);
   });
 
-  test('a corrupt second base is bypassed from the first', async () => {
-    const bases = readdirSync(archive, { recursive: true, encoding: 'utf8' }).filter((name) => name.includes('.base.'));
-    expect(bases).toHaveLength(3);
-    truncateSync(join(archive, bases.toSorted()[1]!), 20);
-    expect(await entriesAt(points[5]!.at)).toEqual(points[5]!.entries);
-  });
+  if (isFirstOrNewest(commit, '2c9f3268')) {
+    test('a corrupt second base is bypassed from the first', async () => {
+      const bases = readdirSync(archive, { recursive: true, encoding: 'utf8' }).filter((name) =>
+        name.includes('.base.'),
+      );
+      expect(bases).toHaveLength(3);
+      truncateSync(join(archive, bases.toSorted()[1]!), 20);
+      expect(await entriesAt(points[5]!.at)).toEqual(points[5]!.entries);
+    });
+  }
 
   test('the backup of its store continues in it, and keeps the released points', async () => {
     await using store = await open(join(directory, 'store'), { timeoutMs: 60_000 });

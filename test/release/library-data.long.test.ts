@@ -28,6 +28,77 @@ const idsOf = (items: readonly { id: string }[]) => items.map(({ id }) => id);
 describe.each(releasesFrom('11f499e6'))('%s', (commit) => {
   let store: Store;
   useRecordedStore(commit, (opened) => (store = opened));
+  const isSince = (release: string) => releasesFrom(release).includes(commit);
+
+  // The tests share one store, so those that need an index as it was recorded come before those that build it.
+  if (isSince('2c9f3268')) {
+    test('the index on tracks.length works without a build', async () => {
+      const albums = collection(store, 'albums', albumsDefinition);
+      expect(idsOf(await all(albums.by('trackLength').list({ equals: 200 })))).toEqual(['double', 'single']);
+    });
+
+    test('a job that was running when it was unscheduled is not retried under the new schedule', async () => {
+      const { runs, started } = work(queue<string>(store, 'rescheduled'), () => undefined);
+      await started();
+      expect(runs[0]).toMatchObject({ data: 'new', attempt: 1 });
+    });
+  }
+
+  if (isSince('bb443d0b')) {
+    test('the indexes on the size of an array work without a build, and no released entry stays', async () => {
+      const posts = collection(store, 'posts', postsDefinition);
+      expect(idsOf(await all(posts.by('popular').list({ equals: ['raft', 2] })))).toEqual(['liked']);
+      expect(idsOf(await all(posts.by('replies').list({ equals: 1 })))).toEqual(['liked']);
+      await posts.delete('liked');
+      expect(await store.count('posts/index/')).toBe(0);
+    });
+
+    test('the shared store has the feature level at which it was created', async () => {
+      expect(await store.cluster.upgradeStatus()).toMatchObject({ activeLevel: 6 });
+    });
+  }
+
+  if (isSince('7a82ec71')) {
+    test('the value of a commit is the result of a job whose handler was killed after it', async () => {
+      expect(await store.count('committed/results/')).toBe(1);
+      expect(await queue(store, 'committed', { keepFor: '1h' }).result('pending')).toBe('provisional');
+    });
+
+    test('records that lack a field of their indexes can be read and completed, and no released entry stays', async () => {
+      const tasks = collection(store, 'tasks', tasksDefinition);
+      expect(Object.fromEntries((await all(tasks.list())).map(({ id, value }) => [id, value]))).toEqual(taskRecords);
+      await expect(tasks.update('undated', { due: 1 })).rejects.toMatchObject({ code: 'duplicate' });
+      await tasks.update('undated', { due: 2 });
+      expect(idsOf(await all(tasks.by('ownerDue').list({ equals: 'ada', gte: 1 })))).toEqual(['dated', 'undated']);
+      for (const id of Object.keys(taskRecords)) await tasks.delete(id);
+      expect([await store.count('tasks/unique/'), await store.count('tasks/index/')]).toEqual([0, 0]);
+    });
+
+    test('a unique index that was only announced binds every writer, and can be built', async () => {
+      expect((await all(store.scan('handles/builds/'))).map(({ text }) => text())).toEqual(['{"built":false}']);
+      const undeclared = collection(store, 'handles', { schema: handlesDefinition.schema });
+      await expect(undeclared.insert('twin', { handle: 'newer' })).rejects.toMatchObject({ code: 'duplicate' });
+      const handles = collection(store, 'handles', handlesDefinition);
+      await expect(handles.by('handle').get('older')).rejects.toMatchObject({ code: 'index_not_built' });
+      await handles.buildIndexes();
+      expect(idsOf(await all(handles.by('handle').list()))).toEqual(['newer', 'older']);
+    });
+
+    test('Keyv finds and lists a key that is stored under its hash', async () => {
+      const cache = new Keyv6(new KeyvFlotilla(store.namespace('hashed/')), { namespace: 'cache' });
+      expect(await cache.get(longKey)).toBe('long');
+      expect(await all(cache.iterator())).toEqual([[longKey, 'long']]);
+    });
+
+    test.each([
+      [lifeMs, 2],
+      [lifeMs - 1, 3],
+    ])('a rate limiter with a window of %i ms continues its own count', async (windowMs, totalHits) => {
+      const limits = new FlotillaRateLimitStore(store, { prefix: 'windows/' });
+      limits.init({ windowMs });
+      expect(await limits.increment('client')).toMatchObject({ totalHits });
+    });
+  }
 
   test.each(['embedded', 'shared'] as const)(
     'the TTLs of the %s store count the time since its clock mark',
@@ -131,83 +202,5 @@ describe.each(releasesFrom('11f499e6'))('%s', (commit) => {
     await bare.clear();
     expect(await new Keyv6(new KeyvFlotilla(store), { namespace: 'fe80' }).get('3')).toBe('in a namespace');
     expect(await store.count('keyv/')).toBe(1);
-  });
-});
-
-describe.each(releasesFrom('2c9f3268'))('%s', (commit) => {
-  let store: Store;
-  useRecordedStore(commit, (opened) => (store = opened));
-
-  test('the index on tracks.length works without a build', async () => {
-    const albums = collection(store, 'albums', albumsDefinition);
-    expect(idsOf(await all(albums.by('trackLength').list({ equals: 200 })))).toEqual(['double', 'single']);
-  });
-
-  test('a job that was running when it was unscheduled is not retried under the new schedule', async () => {
-    const { runs, started } = work(queue<string>(store, 'rescheduled'), () => undefined);
-    await started();
-    expect(runs[0]).toMatchObject({ data: 'new', attempt: 1 });
-  });
-});
-
-describe.each(releasesFrom('bb443d0b'))('%s', (commit) => {
-  let store: Store;
-  useRecordedStore(commit, (opened) => (store = opened));
-
-  test('the indexes on the size of an array work without a build, and no released entry stays', async () => {
-    const posts = collection(store, 'posts', postsDefinition);
-    expect(idsOf(await all(posts.by('popular').list({ equals: ['raft', 2] })))).toEqual(['liked']);
-    expect(idsOf(await all(posts.by('replies').list({ equals: 1 })))).toEqual(['liked']);
-    await posts.delete('liked');
-    expect(await store.count('posts/index/')).toBe(0);
-  });
-
-  test('the shared store has the feature level at which it was created', async () => {
-    expect(await store.cluster.upgradeStatus()).toMatchObject({ activeLevel: 6 });
-  });
-});
-
-describe.each(releasesFrom('7a82ec71'))('%s', (commit) => {
-  let store: Store;
-  useRecordedStore(commit, (opened) => (store = opened));
-
-  test('the value of a commit is the result of a job whose handler was killed after it', async () => {
-    expect(await store.count('committed/results/')).toBe(1);
-    expect(await queue(store, 'committed', { keepFor: '1h' }).result('pending')).toBe('provisional');
-  });
-
-  test('records that lack a field of their indexes can be read and completed, and no released entry stays', async () => {
-    const tasks = collection(store, 'tasks', tasksDefinition);
-    expect(Object.fromEntries((await all(tasks.list())).map(({ id, value }) => [id, value]))).toEqual(taskRecords);
-    await expect(tasks.update('undated', { due: 1 })).rejects.toMatchObject({ code: 'duplicate' });
-    await tasks.update('undated', { due: 2 });
-    expect(idsOf(await all(tasks.by('ownerDue').list({ equals: 'ada', gte: 1 })))).toEqual(['dated', 'undated']);
-    for (const id of Object.keys(taskRecords)) await tasks.delete(id);
-    expect([await store.count('tasks/unique/'), await store.count('tasks/index/')]).toEqual([0, 0]);
-  });
-
-  test('a unique index that was only announced binds every writer, and can be built', async () => {
-    expect((await all(store.scan('handles/builds/'))).map(({ text }) => text())).toEqual(['{"built":false}']);
-    const undeclared = collection(store, 'handles', { schema: handlesDefinition.schema });
-    await expect(undeclared.insert('twin', { handle: 'newer' })).rejects.toMatchObject({ code: 'duplicate' });
-    const handles = collection(store, 'handles', handlesDefinition);
-    await expect(handles.by('handle').get('older')).rejects.toMatchObject({ code: 'index_not_built' });
-    await handles.buildIndexes();
-    expect(idsOf(await all(handles.by('handle').list()))).toEqual(['newer', 'older']);
-  });
-
-  test('Keyv finds and lists a key that is stored under its hash', async () => {
-    const cache = new Keyv6(new KeyvFlotilla(store.namespace('hashed/')), { namespace: 'cache' });
-    expect(await cache.get(longKey)).toBe('long');
-    expect(await all(cache.iterator())).toEqual([[longKey, 'long']]);
-  });
-
-  test.each([
-    [lifeMs, 2],
-    [lifeMs - 1, 3],
-  ])('a rate limiter with a window of %i ms continues its own count', async (windowMs, totalHits) => {
-    const limits = new FlotillaRateLimitStore(store, { prefix: 'windows/' });
-    limits.init({ windowMs });
-    expect(await limits.increment('client')).toMatchObject({ totalHits });
   });
 });

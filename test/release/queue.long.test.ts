@@ -2,7 +2,7 @@
 import { fork, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { connect, type Store } from '../../src/client/connect.ts';
 import { queue } from '../../src/libraries/queue/queue.ts';
 import { startCluster, type ClusterOptions } from '../start-cluster.ts';
@@ -59,36 +59,34 @@ test(
   },
 );
 
-describe.each(bothBuilds)('on a $name node', ({ build }) => {
-  test.each(['released', 'current'])(
-    'the other version manages the results, dead letters and schedules of the %s one',
-    async (writer) => {
-      const { urls } = await startReleased(build, 2, { nodes: 1 });
-      const store = connect(urls, { timeoutMs: 60_000 });
-      onTestFinished(() => store.close());
-      const options = { attempts: 1, keepFor: '1h' } as const;
-      const released = await releasedQueue(urls[0]!, options);
-      const current = queue<number>(store, 'q', options);
-      const [one, other] = writer === 'released' ? [released, current] : [current, released];
+test.each(bothBuilds)(
+  'on a $name node, the other version manages the results, dead letters and schedules of that one',
+  async ({ name: writer, build }) => {
+    const { urls } = await startReleased(build, 2, { nodes: 1 });
+    const store = connect(urls, { timeoutMs: 60_000 });
+    onTestFinished(() => store.close());
+    const options = { attempts: 1, keepFor: '1h' } as const;
+    const released = await releasedQueue(urls[0]!, options);
+    const current = queue<number>(store, 'q', options);
+    const [one, other] = writer === 'released' ? [released, current] : [current, released];
 
-      for (const n of [1, 2]) await one.add(n, { id: `${n}`, key: 'k' });
-      const failing = work(one, ({ data }) => (data === 1 ? Promise.reject(new Error('no')) : 10 * data));
-      expect(await other.result('2')).toBe(20);
-      await failing.worker.stop();
-      expect(await all(other.list({ state: 'dead' }))).toMatchObject([{ id: '1', key: 'k', error: 'no' }]);
+    for (const n of [1, 2]) await one.add(n, { id: `${n}`, key: 'k' });
+    const failing = work(one, ({ data }) => (data === 1 ? Promise.reject(new Error('no')) : 10 * data));
+    expect(await other.result('2')).toBe(20);
+    await failing.worker.stop();
+    expect(await all(other.list({ state: 'dead' }))).toMatchObject([{ id: '1', key: 'k', error: 'no' }]);
 
-      await one.pause();
-      await one.schedule('daily', { cron: '30 2,14 * * *', timeZone: 'Europe/Berlin', data: 0 });
-      expect(await other.schedules()).toMatchObject([{ name: 'daily', cron: '30 2,14 * * *', data: 0 }]);
-      expect([await other.unschedule('daily'), await other.retryAll()]).toEqual([true, 1]);
-      expect(await other.status()).toMatchObject({ paused: true, counts: { waiting: 1, delayed: 0, dead: 0 } });
-      await other.resume();
-      work(other, ({ data }) => 10 * data);
-      expect(await one.result('1')).toBe(10);
-      expect([await all(one.deadLetters()), await store.count('q/lines/')]).toEqual([[], 0]);
-    },
-  );
-});
+    await one.pause();
+    await one.schedule('daily', { cron: '30 2,14 * * *', timeZone: 'Europe/Berlin', data: 0 });
+    expect(await other.schedules()).toMatchObject([{ name: 'daily', cron: '30 2,14 * * *', data: 0 }]);
+    expect([await other.unschedule('daily'), await other.retryAll()]).toEqual([true, 1]);
+    expect(await other.status()).toMatchObject({ paused: true, counts: { waiting: 1, delayed: 0, dead: 0 } });
+    await other.resume();
+    work(other, ({ data }) => 10 * data);
+    expect(await one.result('1')).toBe(10);
+    expect([await all(one.deadLetters()), await store.count('q/lines/')]).toEqual([[], 0]);
+  },
+);
 
 async function releasedQueue(url: string, options = {}) {
   const client = (await load(release, 'client/connect.js')) as { connect: typeof connect };

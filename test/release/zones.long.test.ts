@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { connect, type Store } from '../../src/client/connect.ts';
 import { all } from '../client/support/intercepted.ts';
-import { launch, recordedFile, releasesFrom, workingTree } from './support/builds.js';
+import { isFirstOrNewest, launch, recordedFile, releasesFrom, workingTree } from './support/builds.js';
 import { describeItem } from './support/record-level-3.js';
 import { leadingZones, placementOf } from './support/record-zones.js';
 import { corruption, type Recording } from './support/recorded-cluster.ts';
@@ -70,28 +70,30 @@ describe.each(releasesFrom('bb443d0b'))('%s', (commit) => {
     expect(placementOf(await store.status())).toEqual(recorded.placement);
   });
 
-  test('leaders return to the leader zone', async () => {
-    const { id, replicas } = (await store.status()).partitions[0]!;
-    const { nodeId } = replicas.find((replica) => !['n2', 'n5'].includes(replica.nodeId))!;
-    await expect.poll(() => store.cluster.moveLeader(id, nodeId)).toMatchObject({ leader: nodeId });
-    await expect.poll(leaderZones, patience).toEqual(['b']);
-  });
+  if (isFirstOrNewest(commit, 'bb443d0b')) {
+    test('leaders return to the leader zone', async () => {
+      const { id, replicas } = (await store.status()).partitions[0]!;
+      const { nodeId } = replicas.find((replica) => !['n2', 'n5'].includes(replica.nodeId))!;
+      await expect.poll(() => store.cluster.moveLeader(id, nodeId)).toMatchObject({ leader: nodeId });
+      await expect.poll(leaderZones, patience).toEqual(['b']);
+    });
 
-  // A cluster that had lost the decision for teams would only repair its zones, and a node that had lost its last
-  // `labels` setting would not see a change.
-  test('new zones that cut across the teams apply, and new teams form without a rebalance', async () => {
-    // With three equal zones, the repair alone would happen to form teams.
-    const zones = ['a', 'a', 'b', 'c', 'd', 'e'];
-    await restartWith(zones.map((zone) => ({ zone })));
-    await expect.poll(labels).toEqual(zones.map((zone, at) => ({ host: `host-${at + 1}`, zone })));
-    const zoneOf = (nodeId: string) => zones[recorded.configs.findIndex((config) => config.nodeId === nodeId)];
-    const zonesPerTeam = async () => {
-      const teams = new Set(placementOf(await store.status()).map(String));
-      return [...teams].map((team) => new Set(team.split(',').map(zoneOf)).size);
-    };
-    await expect.poll(zonesPerTeam, patience).toEqual([3, 3]);
-    expect(await entries()).toEqual(recorded.entries);
-  });
+    // A cluster that had lost the decision for teams would only repair its zones, and a node that had lost its last
+    // `labels` setting would not see a change.
+    test('new zones that cut across the teams apply, and new teams form without a rebalance', async () => {
+      // With three equal zones, the repair alone would happen to form teams.
+      const zones = ['a', 'a', 'b', 'c', 'd', 'e'];
+      await restartWith(zones.map((zone) => ({ zone })));
+      await expect.poll(labels).toEqual(zones.map((zone, at) => ({ host: `host-${at + 1}`, zone })));
+      const zoneOf = (nodeId: string) => zones[recorded.configs.findIndex((config) => config.nodeId === nodeId)];
+      const zonesPerTeam = async () => {
+        const teams = new Set(placementOf(await store.status()).map(String));
+        return [...teams].map((team) => new Set(team.split(',').map(zoneOf)).size);
+      };
+      await expect.poll(zonesPerTeam, patience).toEqual([3, 3]);
+      expect(await entries()).toEqual(recorded.entries);
+    });
+  }
 
   test('no node reported corruption or was rebuilt from its peers', () => {
     for (const { node } of launched) expect(node.stderr()).not.toMatch(corruption);

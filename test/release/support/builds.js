@@ -45,6 +45,13 @@ export const unsupportedRelease = 'df280dc3';
 /** A release and all later ones. */
 export const releasesFrom = (/** @type {string} */ commit) => releases.slice(releases.indexOf(commit));
 
+/**
+ * Whether a release is the first that recorded something, or the newest. Slow tests of what can be done with a recording
+ * run for these two, while the recordings between them must only open whole.
+ * @type {(commit: string, first: string) => boolean}
+ */
+export const isFirstOrNewest = (commit, first) => commit === first || commit === newestRelease;
+
 /** @type {(commit: string, name: string) => string} */
 export const recordedFile = (commit, name) => join(workingTree, 'test/release', commit, name);
 

@@ -79,9 +79,9 @@ export function useRecordedCluster(commit: string) {
 }
 
 export async function leadAllFrom(store: Store, nodeId: string) {
-  for (const partition of [1, 2, 3, 4]) {
-    await expect.poll(() => store.cluster.moveLeader(partition, nodeId)).toMatchObject({ leader: nodeId });
-  }
+  const lead = (partition: number) =>
+    expect.poll(() => store.cluster.moveLeader(partition, nodeId)).toMatchObject({ leader: nodeId });
+  await Promise.all([1, 2, 3, 4].map(lead));
 }
 
 export async function expectEntry(store: Store, { key, value, options }: Recording['entries'][number]) {
@@ -107,12 +107,13 @@ export function testKeys(store: Store, recording: Recording, except?: string) {
 
   test.each(configs)('as the leader, $nodeId serves every key and replays idempotent writes', async ({ nodeId }) => {
     await leadAllFrom(store, nodeId);
-    for (const recorded of entries) {
+    const check = async (recorded: Recording['entries'][number]) => {
       const { key, value, etag, options } = recorded;
       expect((await expectEntry(store, recorded)).etag).toBe(etag);
-      if (options.idempotencyKey === undefined) continue;
+      if (options.idempotencyKey === undefined) return;
       expect(await store.set(bytes(key), bytes(value), options)).toMatchObject({ etag, created: true });
-    }
+    };
+    await Promise.all(entries.map(check));
     const replayed = await store.batch(batch.operations, { idempotencyKey: batch.idempotencyKey });
     expect(replayed).toMatchObject(batch.etags.map((etag) => ({ etag })));
     const scanned = [];

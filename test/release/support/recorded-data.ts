@@ -288,7 +288,7 @@ async function expectLoaded(commit: string, command: 'restore' | 'import', file:
   const keys = [];
   for await (const { key } of store.scan()) keys.push(hex(key));
   expect(keys).toEqual(entries.map(({ key }) => key));
-  for (const entry of entries) await expectEntry(store, entry);
+  await Promise.all(entries.map((entry) => expectEntry(store, entry)));
   expect((await store.auth.listTokens()).map(({ name }) => name).toSorted()).toEqual(
     command === 'restore' ? tokenNamesOf(commit) : [],
   );
