@@ -14,7 +14,6 @@ import {
   startStub,
   transaction,
   watched,
-  watchedWhole,
   type StubNode,
   type StubStream,
 } from '../client/support/stub-node.ts';
@@ -161,14 +160,14 @@ describe('the runs', () => {
 
 describe('a transaction', () => {
   const transfer = transaction({ a: '1', b: null }, 'c1');
-  const stream = watchedWhole([bookmark('c0'), transfer, transaction({ c: '3' }, 'c2'), expired]);
+  const stream = watched([bookmark('c0'), transfer, transaction({ c: '3' }, 'c2'), expired]);
   const describeRun = script(`
     const { FLOTILLA_EVENT_TYPE, FLOTILLA_EVENT_KEY, FLOTILLA_EVENT_COUNT, FLOTILLA_EVENT_CURSOR } = process.env;
     const input = fs.readFileSync(0, 'utf8').trim();
     console.log(FLOTILLA_EVENT_TYPE, FLOTILLA_EVENT_KEY, FLOTILLA_EVENT_COUNT, FLOTILLA_EVENT_CURSOR, input);
   `);
   const askedFor = (node: StubNode) =>
-    node.requests.find(({ url }) => url.pathname === '/v1/watch')?.headers['flotilla-transactions'];
+    node.requests.find(({ url }) => url.pathname === '/v1/watch')?.url.searchParams.get('transactions');
 
   it('runs the command once, with the event as JSON, unless it has only one change', async () => {
     const node = await stub(stream);
@@ -190,7 +189,7 @@ describe('a transaction', () => {
   it('is not asked for with --no-transactions', async () => {
     const node = await stub(watched([...twoPuts, expired]));
     const { stdout } = await watch(node, ['', '--no-transactions', '--', ...printKey]).finished;
-    expect([stdout, askedFor(node)]).toEqual(['a\nb\n', undefined]);
+    expect([stdout, askedFor(node)]).toEqual(['a\nb\n', null]);
   });
 
   it('counts with all its changes in a burst', async () => {

@@ -9,7 +9,6 @@ import {
   startStub,
   transaction,
   watched,
-  watchedWhole,
   type StubNode,
   type StubStream,
 } from '../client/support/stub-node.ts';
@@ -59,7 +58,6 @@ describe('watch', () => {
     );
     expect({ code, stderr }).toEqual({ code: 0, stderr: 'flotilla: go on with --from c6\n' });
     expect(node.requests[0]?.url.search).toBe('?prefix=user%2F');
-    expect(node.requests[0]?.headers['flotilla-transactions']).toBeUndefined();
   });
 
   it("prints the API's JSON with bookmarks, for one key and from a cursor", async () => {
@@ -134,7 +132,7 @@ describe('watch', () => {
 
 describe('--transactions', () => {
   const lines = [bookmark('c0'), transaction({ a: '1', 'b\n': null }, 'c1'), transaction({ c: '3' }, 'c2')];
-  const stream = watchedWhole([...lines, ended('cursor_expired')]);
+  const stream = watched([...lines, ended('cursor_expired')]);
 
   it('prints the changes of a transaction under a heading, unless it has only one', async () => {
     const { stdout } = await run(['watch', '--transactions', '--server', (await stub(stream)).url]);
@@ -153,6 +151,6 @@ describe('--transactions', () => {
       expect(ran).toEqual({ code: 0, stdout: 'c0\n', stderr: '' });
     }
     const watches = node.requests.filter(({ url }) => url.pathname === '/v1/watch');
-    expect(watches.map(({ headers }) => headers['flotilla-transactions'])).toEqual(['true', undefined]);
+    expect(watches.map(({ url }) => url.searchParams.get('transactions'))).toEqual(['true', null]);
   });
 });

@@ -315,11 +315,7 @@ export const parameters = {
       'is a binary scan page in base64, without expiry times.',
     { type: 'boolean' },
   ),
-  transactionsIfKnown: inHeader(
-    'Flotilla-Transactions',
-    'Like `transactions`, but a node of 0.8 ignores it instead of refusing the request.',
-    { type: 'boolean' },
-  ),
+  transactionsHeader: inHeader('Flotilla-Transactions', 'Like `transactions`.', { type: 'boolean' }),
   leaderOf: inHeader('Flotilla-Leader-Of', 'A partition whose leader the response should name.', { type: 'integer' }),
   lastEventId: inHeader('Last-Event-ID', 'Overrides `from`. Browsers send it when they reconnect.'),
   ifMatch: inHeader('If-Match', 'Requires the key to have one of these ETags. `*` requires it to exist.'),

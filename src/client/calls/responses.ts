@@ -117,7 +117,7 @@ export function refusalOf(problem: Problem, headers: IncomingHttpHeaders = {}): 
   const retryAfterMs = retryAfterS === undefined ? undefined : retryAfterS * 1000;
   return {
     code,
-    detail,
+    detail: withUpgradeAdvice(detail),
     outcome,
     retryable,
     status,
@@ -129,6 +129,14 @@ export function refusalOf(problem: Problem, headers: IncomingHttpHeaders = {}): 
     deleted,
     keyBytesMax,
   };
+}
+
+/** The client writes every query itself, so the node's own advice to correct it cannot help. */
+function withUpgradeAdvice(detail: string): string {
+  const unknown = /^Unknown query parameter "\w+"\./.exec(detail)?.[0];
+  return unknown === undefined
+    ? detail
+    : `${unknown} The node is probably older than this client. Upgrade the nodes first.`;
 }
 
 function problemOf({ headers, body }: NodeResponse): Problem | undefined {

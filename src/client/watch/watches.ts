@@ -163,8 +163,19 @@ function requestOf(
       ? { type: 'key', bytes: keyBytes(key) }
       : { type: 'prefix', bytes: bytesOf(prefix ?? '', 'prefix') };
   const { timeoutMs, defaultTimeout = false, onBegun, syncs, trace } = limits;
-  const path = `/v1/watch?${new URLSearchParams(jsonBytes(keys.type, keys.bytes)).toString()}`;
-  return { path, keys, from, initial, transactions, timeoutMs, defaultTimeout, onBegun, syncs, trace };
+  const query = new URLSearchParams(jsonBytes(keys.type, keys.bytes));
+  if (transactions) query.set('transactions', 'true');
+  return {
+    path: `/v1/watch?${query.toString()}`,
+    keys,
+    from,
+    initial,
+    timeoutMs,
+    defaultTimeout,
+    onBegun,
+    syncs,
+    trace,
+  };
 }
 
 /** Returns undefined for an event type that this version does not know. */
@@ -176,8 +187,8 @@ function eventOf(line: WatchLine): WatchEvent | undefined {
 }
 
 /**
- * A single change after the listing comes from a node of 0.8, and counts as a transaction of its own. So does the rest
- * of a listing that is resumed without `initial`, because the caller then expects only transactions.
+ * If a listing is resumed without `initial`, each of its remaining entries counts as a transaction, because the caller
+ * then expects only transactions.
  */
 function wholeEventOf(line: WatchLine, { initial = false }: Options): TransactionWatchEvent | undefined {
   const { event, cursor = '', data } = line;

@@ -126,7 +126,7 @@ describe('store.deletePrefix', () => {
     expect(await storeAt(node.url).deletePrefix('p/')).toEqual(result);
   });
 
-  it('does not call a count exact if a node of 0.8 has paused without saying so', async () => {
+  it('does not call a count exact if a node has paused without saying that it is', async () => {
     const answers = [ok({ deleted: 5, cursor: '1' }), ok({ deleted: 7 })];
     const stub = await startStub(({ method }) => (method === 'DELETE' ? answers.shift() : refusal('not_found')));
     toClose.push(stub);

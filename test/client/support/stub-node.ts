@@ -131,11 +131,6 @@ export function watched(
   };
 }
 
-/** Like `watched`, from a node that sends whole transactions. */
-export function watchedWhole(...stream: Parameters<typeof watched>): StubStream {
-  return (response) => watched(...stream)(response.setHeader('Flotilla-Transactions', 'true'));
-}
-
 /** The client checks only the gzip framing of a backup. */
 export const backupFile = gzipSync('backup');
 export const backedUp: StubStream = (response) => void response.writeHead(200, node).end(backupFile);

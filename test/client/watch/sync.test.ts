@@ -1,7 +1,7 @@
 /** `mirror.sync()` against scripted nodes: which line of which stream shows that the mirror is current. */
 import type { ServerResponse } from 'node:http';
 import { afterEach, describe, expect, it } from 'vitest';
-import { bookmark, ended, put, transaction, watched, watchedWhole } from '../support/stub-node.ts';
+import { bookmark, ended, put, transaction, watched } from '../support/stub-node.ts';
 import { closeAll, cursorOf, send, storeOf, watchStub } from './watch-stub.ts';
 
 afterEach(closeAll);
@@ -10,11 +10,11 @@ const listing = cursorOf('listing');
 const synced = { event: 'synced', cursor: 'c1' };
 
 /** Each stream opens as a node's does, and the first has an empty listing. The test writes the rest. */
-async function open(serve = watchedWhole) {
+async function open() {
   const responses: ServerResponse[] = [];
   const node = await watchStub(({ headers }, count) => {
     const opening = bookmark(String(headers['last-event-id'] ?? listing));
-    return serve(count === 1 ? [opening, synced] : [opening], (one) => responses.push(one));
+    return watched(count === 1 ? [opening, synced] : [opening], (one) => responses.push(one));
   });
   const store = storeOf(node.url, { timeoutMs: 60_000 });
   const mirror = await store.mirror('');
@@ -50,16 +50,6 @@ it('resumes on a new stream, and resolves at the bookmark after the opening one'
   await call;
   expect(mirror.get('a')?.text()).toBe('2');
   await expect.poll(() => old.closed).toBe(true);
-});
-
-it('needs two bookmarks from a node of 0.8, whose first may come from an earlier round', async () => {
-  const { resolved, sync, stream, deliver } = await open(watched);
-  const call = sync('call');
-  const resumed = await stream(2);
-  await deliver(resumed, bookmark('c2'));
-  expect(resolved).toEqual([]);
-  send(resumed, bookmark('c3'));
-  await call;
 });
 
 it('keeps a stream for the calls before it, and opens one more for all the calls since', async () => {

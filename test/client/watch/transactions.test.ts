@@ -8,8 +8,8 @@ import type {
   WatchSynced,
   WatchTransaction,
 } from '../../../src/client/connect.ts';
-import { bookmark, ended, put, refusal, transaction, watched, watchedWhole } from '../support/stub-node.ts';
-import { breaks, closeAll, cursorOf, errorOf, send, storeOf, take, watchStub } from './watch-stub.ts';
+import { bookmark, ended, put, refusal, transaction, watched } from '../support/stub-node.ts';
+import { breaks, closeAll, cursorOf, send, storeOf, take, watchStub } from './watch-stub.ts';
 
 afterEach(async () => {
   vi.restoreAllMocks();
@@ -40,18 +40,15 @@ describe('a mirror', () => {
   async function open(namespace = '') {
     const responses: ServerResponse[] = [];
     const first = [started, put(`${namespace}a`, '5', listing), put(`${namespace}b`, '5', listing), synced];
-    const node = await watchStub((_, count) =>
-      watchedWhole(count === 1 ? first : [started], (one) => responses.push(one)),
-    );
+    const node = await watchStub((_, count) => watched(count === 1 ? first : [started], (one) => responses.push(one)));
     const store = storeOf(node.url);
     const mirror = await (namespace === '' ? store : store.namespace(namespace)).mirror('');
     return { node, mirror, responses, heard: listenTo(mirror) };
   }
 
-  it('asks for transactions in a header, because a node of 0.8 refuses an unknown parameter', async () => {
+  it('asks for transactions in the query, which a node cannot ignore', async () => {
     const { node } = await open();
-    const { url, headers } = node.watches()[0]!;
-    expect([url.search, headers['flotilla-transactions']]).toEqual(['?prefix=&initial=true', 'true']);
+    expect(node.watches()[0]?.url.search).toBe('?prefix=&transactions=true&initial=true');
   });
 
   it('applies a whole transaction before any listener runs, and then reports it once', async () => {
@@ -116,8 +113,8 @@ describe('a mirror', () => {
   it('still waits for synced if its stream breaks just before that', async () => {
     const syncDue = cursorOf('syncDue');
     const streams = [
-      watchedWhole([started, put('a', '5', listing), transaction({ a: '2' }, syncDue)], breaks),
-      watchedWhole([bookmark(syncDue), synced]),
+      watched([started, put('a', '5', listing), transaction({ a: '2' }, syncDue)], breaks),
+      watched([bookmark(syncDue), synced]),
     ];
     const node = await watchStub((_, count) => streams[count - 1]);
     expect(contentOf(await storeOf(node.url).mirror(''))).toBe('a=2');
@@ -130,28 +127,8 @@ describe('a mirror', () => {
     await expect.poll(() => heard).toEqual(['put a: a=2 b=5', 'transaction a: a=2 b=5']);
   });
 
-  it('takes each change from a node of 0.8 for a transaction', async () => {
-    const responses: ServerResponse[] = [];
-    const node = await watchStub(() => watched([started, synced], (one) => responses.push(one)));
-    const heard = listenTo(await storeOf(node.url).mirror(''));
-    send(responses[0], put('a', '1', 'c2'));
-    await expect.poll(() => heard).toEqual(['put a: a=1', 'transaction a: a=1']);
-  });
-
-  it('lists again if a node of 0.8 refuses the cursor of a newer one', async () => {
-    const streams = [
-      watchedWhole([started, synced, transaction({ a: '1' }, overtaking)], breaks),
-      refusal('invalid_request'),
-      watched([started, put('b', '2', listing), synced]),
-    ];
-    const node = await watchStub((_, count) => streams[count - 1]);
-    const mirror = await storeOf(node.url).mirror('');
-    await expect.poll(() => contentOf(mirror)).toBe('b=2');
-    expect(node.cursors()).toEqual([undefined, overtaking, undefined]);
-  });
-
-  it('stops if a node refuses a cursor that every version can read', async () => {
-    const streams = [watchedWhole([started, synced], breaks), refusal('invalid_request')];
+  it('stops if a node refuses its cursor', async () => {
+    const streams = [watched([started, synced], breaks), refusal('invalid_request')];
     const node = await watchStub((_, count) => streams[count - 1]);
     const mirror = await storeOf(node.url).mirror('');
     await mirror.finished;
@@ -163,10 +140,10 @@ describe('a watch with transactions', () => {
   it('yields each as one event, and resumes after the last that was complete', async () => {
     const cutOff = JSON.stringify(transaction({ 'app/c': '3', 'app/d': '4' }, 'c2')).slice(0, -30);
     const streams = [
-      watchedWhole([bookmark('c0'), transaction({ 'app/a': '1', 'app/b': null }, overtaking)], (response) =>
+      watched([bookmark('c0'), transaction({ 'app/a': '1', 'app/b': null }, overtaking)], (response) =>
         response.write(cutOff, () => response.socket?.end()),
       ),
-      watchedWhole([bookmark(overtaking), transaction({ 'app/c': '3', 'app/d': '4' }, 'c2')]),
+      watched([bookmark(overtaking), transaction({ 'app/c': '3', 'app/d': '4' }, 'c2')]),
     ];
     const node = await watchStub((_, count) => streams[count - 1]);
     const events = await take(storeOf(node.url).namespace('app/').watch({ transactions: true }), 2);
@@ -186,7 +163,9 @@ describe('a watch with transactions', () => {
   });
 
   it('yields a listing as puts with initial, and nothing but transactions without it', async () => {
-    const node = await watchStub(() => watchedWhole([started, put('a', '1', listing), synced, put('a', '2', 'c2')]));
+    const node = await watchStub(() =>
+      watched([started, put('a', '1', listing), synced, transaction({ a: '2' }, 'c2')]),
+    );
     const store = storeOf(node.url);
     const typesOf = async (events: AsyncIterable<TransactionWatchEvent>, count: number) =>
       (await take(events, count)).map(({ type }) => type);
@@ -201,18 +180,12 @@ describe('a watch with transactions', () => {
     ]);
   });
 
-  it("reports a refusal of the caller's own cursor as it is", async () => {
-    const node = await watchStub(() => refusal('invalid_request'));
-    const error = await errorOf(storeOf(node.url).watch({ transactions: true, from: overtaking }));
-    expect(error.code).toBe('invalid_request');
-  });
-
   it('can start from a cursor between transactions', async () => {
-    const node = await watchStub(() => watchedWhole([bookmark(overtaking)]));
+    const node = await watchStub(() => watched([bookmark(overtaking)]));
     const store = storeOf(node.url);
     expect(await store.watchCursor('p/', { transactions: true })).toBe(overtaking);
     await store.watchCursor('p/');
-    expect(node.watches().map(({ headers }) => headers['flotilla-transactions'])).toEqual(['true', undefined]);
+    expect(node.watches().map(({ url }) => url.searchParams.get('transactions'))).toEqual(['true', null]);
   });
 
   it('has the type of the events that its options allow', () => {

@@ -179,7 +179,7 @@ function checkParameters(
       name === bodyLengthParameter && method === 'GET'
         ? `The client has probably followed the redirect of a PUT with a GET. ${redirectAdvice}`
         : `${method} accepts ${known.join(', ')}.`;
-    // Released clients parse `Unknown query parameter "NAME"`.
+    // The client adds advice to `Unknown query parameter "NAME".`
     return failure('invalid_request', `Unknown query parameter ${JSON.stringify(name)}. ${help}`);
   }
   return undefined;

@@ -97,7 +97,7 @@ export function checkNames(values: ReadonlyMap<string, string>, known: readonly 
   for (const name of values.keys()) {
     if (known.includes(name)) continue;
     const accepted = known.length === 0 ? '' : ` This route accepts ${known.join(', ')}.`;
-    // Released clients parse `Unknown query parameter "NAME"`.
+    // The client adds advice to `Unknown query parameter "NAME".`
     return failure('invalid_request', `Unknown query parameter ${JSON.stringify(name)}.${accepted}`);
   }
   return undefined;
