@@ -7,7 +7,6 @@ import { performance } from 'node:perf_hooks';
 import { sleep } from '../base/real-timers.ts';
 import { dialUnix } from '../network/sockets/unix.ts';
 import { offerToSucceed } from './handover.ts';
-import { refusalOfHost } from './host-version.ts';
 import { failureOf, readyTimeoutMs, type Failure, type Opening } from './messages.ts';
 import { NodeThread } from './node-thread.ts';
 import { PinnedStore } from './pinned-store.ts';
@@ -39,8 +38,6 @@ export class EmbeddedLink {
   /** Set once a store that may use other hosts is open. */
   #pinned: PinnedStore | undefined;
   #offer: { readonly hostSocket: string; readonly socket: Socket } | undefined;
-  /** The last host whose version was checked, and the result. */
-  #checked: { readonly hostSocket: string; readonly refusal: Promise<Failure | undefined> } | undefined;
   #takeoverFailure: Failure | undefined;
   #isStandIn = false;
   #isTakingOver = false;
@@ -89,7 +86,14 @@ export class EmbeddedLink {
     } catch (error) {
       return socket.destroy(error as Error);
     }
-    return socket.once('connect', () => this.#reached(host));
+    // A guest of an unsupported version may have taken over since this store was opened.
+    const refusal = host && this.#refusalOf(host);
+    if (refusal === undefined) return socket.once('connect', () => this.#reached(host));
+    // The record may be that of a host that is gone, so only a connection counts. No request is sent on it.
+    return socket.once('connect', () => {
+      this.#stop(refusal);
+      socket.destroy(new Error(refusal.reason));
+    });
   }
 
   /** Names the host in the error of a call. */
@@ -128,10 +132,7 @@ export class EmbeddedLink {
   #reached(host: Host | undefined): void {
     this.#takeoverFailure = undefined;
     this.#failedTakeovers = 0;
-    if (host === undefined || this.#isClosed) return;
-    // A guest of an unsupported version may have taken over since this store was opened.
-    void this.#refusalOf(host).then((refusal) => refusal && this.#stop(refusal));
-    if (this.opening.role !== 'shared') return;
+    if (host === undefined || this.#isClosed || this.opening.role !== 'shared') return;
     if (host.exclusiveTo !== undefined && host.exclusiveTo !== processIdentity) this.#isStandIn = true;
     const hostSocket = host.socket;
     if (this.#offer?.hostSocket === hostSocket) return;
@@ -140,12 +141,12 @@ export class EmbeddedLink {
     this.#offer = { hostSocket, socket };
   }
 
-  /** Asks each host once. Never rejects. */
-  #refusalOf(host: Host): Promise<Failure | undefined> {
-    if (this.#checked?.hostSocket !== host.socket) {
-      this.#checked = { hostSocket: host.socket, refusal: refusalOfHost(this.opening.directory, host) };
-    }
-    return this.#checked.refusal;
+  #refusalOf({ isSupported, pid }: Host): Failure | undefined {
+    if (isSupported === true) return undefined;
+    const reason =
+      `data directory ${this.opening.directory} is in use by process ${pid}, which runs a version before 0.9. ` +
+      'It cannot share the directory with this one, so stop or upgrade that process first';
+    return { code: 'directory_in_use', reason, isFinal: true };
   }
 
   /** Never rejects. */
@@ -178,7 +179,7 @@ export class EmbeddedLink {
         const outcome = await (needsTurn ? this.#contendInTurn(host) : this.#contend());
         if (outcome !== 'resigned') return outcome;
       } else if (host.isReady || isTakeover) {
-        const refusal = isTakeover ? undefined : await this.#refusalOf(host);
+        const refusal = this.#refusalOf(host);
         if (refusal === undefined) this.#reached(host);
         return refusal;
       }

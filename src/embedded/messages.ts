@@ -44,9 +44,7 @@ export type ToNode = { readonly type: 'connection'; readonly port: MessagePort }
 
 /** `claimed`: the thread holds the lock. `resigned`: it ends, because another store is the host or is about to be. */
 export type FromNode =
-  | { readonly type: 'ready' | 'resigned' }
-  /** An application of 0.8 reads `takesWhole`. It runs this thread if an install has replaced its files. */
-  | { readonly type: 'claimed'; readonly takesWhole: true }
+  | { readonly type: 'claimed' | 'ready' | 'resigned' }
   | { readonly type: 'failed'; readonly failure: Failure };
 
 export interface Failure {

@@ -30,7 +30,7 @@ export interface Host {
   readonly isStandIn?: boolean | undefined;
   /** Until then, its socket accepts connections but does not read them. */
   readonly isReady: boolean;
-  /** Absent up to version 0.8, so such a host must be asked for its version. See `host-version.ts`. */
+  /** Absent before version 0.9. A store refuses such a host, whose defaults differ. */
   readonly isSupported?: true;
 }
 

@@ -86,7 +86,7 @@ async function host(claimed: ClaimedDirectory, onReady: () => void): Promise<voi
     const advice = cause === undefined ? 'Use a local disk' : errorMessage(cause);
     throw new Error(`no Unix socket can be created in ${claimed.path}, so it cannot be shared. ${advice}`, { cause });
   }
-  tell({ type: 'claimed', takesWhole: true });
+  tell({ type: 'claimed' });
   // Loaded only now, so that other stores see this host early.
   const { startEmbeddedNode } = await import('./node.ts');
   checkPath();
@@ -136,8 +136,8 @@ function startFailure(error: unknown): Failure {
   if (!(error instanceof DataDirectoryError && error.code === 'locked')) return failureOf(error);
   const advice = {
     shared:
-      'It does not share the directory. Stop it if it runs a version before 0.8. A node of "flotilla start" needs connect()',
-    tool: 'It does not share the directory. Stop it if it runs a version before 0.8. A node of "flotilla start" needs --server',
+      'It does not share the directory. Stop it if it runs a version before 0.9. A node of "flotilla start" needs connect()',
+    tool: 'It does not share the directory. Stop it if it runs a version before 0.9. A node of "flotilla start" needs --server',
     other:
       'Pass { shared: true } to use it together, or close that store first. A node of "flotilla start" needs connect()',
   }[data.role === 'shared' || data.role === 'tool' ? data.role : 'other'];

@@ -13,7 +13,7 @@ import { lockDirectory } from '../../src/storage/directory/directory-lock.ts';
 import { FileLost } from '../../src/storage/directory/pinned-file.ts';
 import { skipWithout } from '../system.ts';
 import { scratchDirectory } from './application.ts';
-import { announceHost, announceReleasedHost, pinnedDirectory, replaceLog } from './store-files.ts';
+import { announceHost, announceOldHost, pinnedDirectory, replaceLog } from './store-files.ts';
 
 beforeEach(() => skipWithout('Unix sockets'));
 afterEach(() => void vi.restoreAllMocks());
@@ -133,10 +133,11 @@ it('a guest drops a connection if the directory is replaced as it connects', asy
   await expect(once(link.dial(), 'connect')).rejects.toThrow(FileLost);
 });
 
-describe('a host that names no version in its record', () => {
+describe('a host of a version before 0.9', () => {
   const refusal = {
     code: 'directory_in_use',
-    reason: expect.stringMatching(/version 0\.7\..*stop or upgrade/) as unknown,
+    reason: expect.stringMatching(/before 0\.9.*stop or upgrade/) as unknown,
+    isFinal: true,
   };
 
   function linkTo(directory: string, role: 'shared' | 'tool'): EmbeddedLink {
@@ -145,22 +146,46 @@ describe('a host that names no version in its record', () => {
     return link;
   }
 
-  it.each(['shared', 'tool'] as const)('is refused by a %s store before 0.8, and keeps the directory', async (role) => {
+  it.each(['shared', 'tool'] as const)('is refused by a %s store, and keeps the directory', async (role) => {
     const { directory } = pinnedDirectory();
-    announceReleasedHost(directory, '0.7.0');
+    announceOldHost(directory);
     const before = fs.readdirSync(directory, { recursive: true });
     expect(await linkTo(directory, role).open()).toEqual(refusal);
     expect(fs.readdirSync(directory, { recursive: true })).toEqual(before);
   });
 
-  it('is used from 0.8 on, and stops its guest once an unsupported one has replaced it', async () => {
-    const { directory } = pinnedDirectory();
-    announceReleasedHost(directory, '0.8.0');
+  async function openGuest(directory: string): Promise<EmbeddedLink> {
+    announceHost(directory);
     const link = linkTo(directory, 'shared');
     expect(await link.open()).toBeUndefined();
-    announceReleasedHost(directory, '0.7.0');
-    const socket = link.dial();
-    onTestFinished(() => void socket.destroy());
+    return link;
+  }
+
+  it('gets no request from a guest of the host that it has replaced, and stops that guest', async () => {
+    const { directory } = pinnedDirectory();
+    const link = await openGuest(directory);
+    const received = announceOldHost(directory).received();
+    link
+      .dial()
+      .on('error', () => undefined)
+      .end('request');
+    expect([await link.failed, await received]).toEqual([refusal, '']);
+  });
+
+  it('stops a guest that finds it while looking for a new host', async () => {
+    const { directory } = pinnedDirectory();
+    const link = await openGuest(directory);
+    announceOldHost(directory);
+    link.maybeTakeOver();
     expect(await link.failed).toEqual(refusal);
+  });
+
+  it('stops no guest once it is gone', async () => {
+    const { directory } = pinnedDirectory();
+    const link = await openGuest(directory);
+    announceOldHost(directory).close();
+    const takeOver = (link.insteadOfTakeover = vi.fn());
+    await once(link.dial(), 'error');
+    expect([takeOver.mock.calls.length, link.isClosed]).toEqual([1, false]);
   });
 });

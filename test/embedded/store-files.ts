@@ -1,6 +1,8 @@
 /** The files by which a store is recognized, without a node. */
 import fs from 'node:fs';
+import type { Socket } from 'node:net';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { onTestFinished } from 'vitest';
 import { HostSocket } from '../../src/embedded/host-socket.ts';
 import { PinnedStore, type StoreStamp } from '../../src/embedded/pinned-store.ts';
@@ -30,11 +32,15 @@ export function announceHost(directory: string): void {
   host.serve((socket) => socket.destroy());
 }
 
-/** A host with the record of a release up to 0.8. It responds to every request with its statistics. */
-export function announceReleasedHost(directory: string, version: string): void {
+/** A host with the record of a version before 0.9. `received` resolves with the bytes of its next connection. */
+export function announceOldHost(directory: string): { close: () => void; received: () => Promise<string> } {
   const host = new HostSocket(directory, { directory, role: 'shared', isTakeover: false });
   onTestFinished(() => host.close());
-  const response = `HTTP/1.1 200 OK\r\n\r\n${JSON.stringify({ nodes: [{ id: 'n1', reachable: true, version }] })}`;
-  host.serve((socket) => socket.on('error', () => socket.destroy()).once('data', () => socket.end(response)));
+  let onConnection = (socket: Socket): void => void socket.destroy();
+  host.serve((socket) => onConnection(socket));
   replaceFile(runPath(directory, hostName), JSON.stringify({ ...readHost(directory), isSupported: undefined }));
+  return {
+    close: () => host.close(),
+    received: () => new Promise((resolve) => (onConnection = (socket) => resolve(text(socket)))),
+  };
 }
