@@ -2,7 +2,7 @@
  * The keys of sessions. The id is a hash tag, so all keys of one session share a partition and its clock.
  *
  * - `live/{ID}` holds the session as JSON. Its content type has the time at which the session ends.
- * - `expiry/{ID}` is empty, and is written with the session and the same TTL if the cookie has a deadline.
+ * - `expiry/{ID}` is empty. Versions 0.3 to 0.9 wrote it with the session's TTL if the cookie had a deadline.
  * - `destroyed/{ID}` is the tombstone.
  *
  * The TTL only frees the space. It can outlast the session, because it pauses while the cluster is down and while the key
@@ -10,7 +10,7 @@
  *
  * A session that was saved before version 0.9 has no end in its content type, and ends with its cookie. The exception is
  * one of version 0.2, which renewed the TTL without the cookie, so that the TTL is its true deadline. It is recognized by
- * having no `expiry` key. Version 0.8 applies that rule to every session, so a save must still write the key.
+ * having no `expiry` key.
  */
 import type { SessionData } from 'express-session';
 import { ttlMsMax } from '../../api/ttl.ts';
@@ -117,20 +117,13 @@ export class SessionRecords {
     const ttl = `${Math.min(Math.max(1, end - nowMs), ttlMsMax)}ms`;
     const options = { ttl, contentType: `application/json; expires=${end}` };
     this.#loaded.delete(id);
-    if (deadline === undefined && condition !== 'not destroyed') {
+    if (condition !== 'not destroyed') {
       const ifMatch = condition === 'exists' ? '*' : condition.etag;
       return (await maybeSet(this.#store, key, value, { ...options, ifMatch })) !== undefined;
     }
     const { succeeded } = await this.#store.txn({
-      compare: [
-        condition === 'not destroyed'
-          ? { key: this.#key('destroyed', id), exists: false }
-          : { key, ...(condition === 'exists' ? { exists: true } : condition) },
-      ],
-      then: [
-        { op: 'put', key, value, ...options },
-        ...(deadline === undefined ? [] : [{ op: 'put', key: this.#key('expiry', id), value: '', ttl } as const]),
-      ],
+      compare: [{ key: this.#key('destroyed', id), exists: false }],
+      then: [{ op: 'put', key, value, ...options }],
     });
     return succeeded;
   }

@@ -32,9 +32,9 @@ function newSessions() {
 }
 
 describe.each([
-  { cookie: 'a deadline', write: 'txn', expires: () => new Date(Date.now() + 4000) },
-  { cookie: 'no deadline', write: 'set', expires: () => null },
-])('a session whose cookie has $cookie', ({ write, expires }) => {
+  { cookie: 'a deadline', expires: () => new Date(Date.now() + 4000) },
+  { cookie: 'no deadline', expires: () => null },
+])('a session whose cookie has $cookie', ({ expires }) => {
   const data = (user: string) => ({ user, cookie: { originalMaxAge: null, expires: expires() } });
   let here: ReturnType<typeof newSessions>;
   let loaded: SessionData;
@@ -45,19 +45,19 @@ describe.each([
   });
 
   it('is saved with one write', async () => {
-    expect(await callsOf(() => here.set('a', loaded))).toEqual([write]);
+    expect(await callsOf(() => here.set('a', loaded))).toEqual(['set']);
   });
 
   it('is touched with one write, which stores no change of the loaded object', async () => {
     simulated.pass(3000);
-    expect(await callsOf(() => here.touch('a', Object.assign(loaded, data('changed'))))).toEqual([write]);
+    expect(await callsOf(() => here.touch('a', Object.assign(loaded, data('changed'))))).toEqual(['set']);
     simulated.pass(3000);
     expect(await here.get('a')).toMatchObject({ user: 'ada' });
   });
 
   it('is read before its touch if this process has written it since the load', async () => {
     await here.touch('a', data('ada'));
-    expect(await callsOf(() => here.touch('a', data('ada')))).toEqual(['get', write]);
+    expect(await callsOf(() => here.touch('a', data('ada')))).toEqual(['get', 'set']);
   });
 
   it('is renewed, and keeps the save, if another process has saved it since the load', async () => {
@@ -83,8 +83,8 @@ describe.each([
   it('is not kept in memory if it is large, or 1,000 others have been loaded since', async () => {
     for (let n = 0; n < 1000; n += 1) await here.set(`${n}`, data('bob')).then(() => here.get(`${n}`));
     await here.set('large', data('x'.repeat(20_000))).then(() => here.get('large'));
-    for (const id of ['a', 'large']) expect(await callsOf(() => here.touch(id, data('')))).toEqual(['get', write]);
-    expect(await callsOf(() => here.touch('0', data('')))).toEqual([write]);
+    for (const id of ['a', 'large']) expect(await callsOf(() => here.touch(id, data('')))).toEqual(['get', 'set']);
+    expect(await callsOf(() => here.touch('0', data('')))).toEqual(['set']);
   });
 });
 

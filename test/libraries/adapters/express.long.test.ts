@@ -74,10 +74,14 @@ describe('the session store', () => {
   it('ends a session at its deadline although its TTL lasts', async () => {
     const sessions = sessionsAt('paused/');
     await Promise.all(['a', 'b'].map((id) => sessions.set(id, data('ada', inHours(1)))));
-    await store.touch('paused/live/{b}', '3h');
     // As after downtime, the stored deadlines have passed and the TTLs have not.
-    const overdue = JSON.stringify(data('ada', inHours(-1)));
-    for (const id of ['a', 'b']) await store.set(`paused/live/{${id}}`, overdue, { keepTtl: true });
+    const deadline = inHours(-1);
+    const overdue = JSON.stringify(data('ada', deadline));
+    const contentType = `application/json; expires=${deadline.getTime()}`;
+    await store.set('paused/live/{a}', overdue, { keepTtl: true, contentType });
+    // As it was stored before version 0.9.
+    await store.set('paused/live/{b}', overdue, { ttl: '3h' });
+    await store.set('paused/expiry/{b}', '', { ttl: '1h' });
     expect([await sessions.get('a'), Object.keys((await sessions.all())!)]).toEqual([null, []]);
   });
 

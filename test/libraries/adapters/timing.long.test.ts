@@ -112,8 +112,6 @@ describe('sessions', () => {
   const forAnHour = () => ({ user: 'ada', cookie: { originalMaxAge: hourMs, expires: new Date(Date.now() + hourMs) } });
 
   it.each([
-    ['this version', [expiryKey, liveKey], 600_000],
-    ['this version', [liveKey, expiryKey], 600_000],
     ['this version', [liveKey], 0],
     ['0.8', [expiryKey, liveKey], 30_000],
     ['0.8', [liveKey, expiryKey], 600_000],
@@ -240,7 +238,7 @@ describe('sessions', () => {
     simulated.before = (name) => methods.push(name);
     for (const [index, session] of loaded.entries()) session!.cookie.path = `/${index}`;
     await Promise.all(loaded.map((session) => sessions[method]('a', session!)));
-    expect(methods.filter((name) => name === 'txn')).toHaveLength(2);
+    expect(methods.filter((name) => name !== 'get')).toEqual(['set', 'set']);
     expect(await sessions.get('a')).toMatchObject({ cookie: { path: '/49' } });
   });
 
