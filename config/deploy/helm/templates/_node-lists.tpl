@@ -8,7 +8,7 @@
 # Kubernetes 1.35 and later copy this label from the machine to the pod. Elsewhere it is empty, and ignored.
 - name: FLOTILLA_LABELS_ZONE
   valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }
-# Redirects, the default in an image of 0.8, do not work through `kubectl port-forward` or an ingress.
+# Overrides the configuration file, because redirects do not work through `kubectl port-forward` or an ingress.
 - { name: FLOTILLA_ROUTING, value: forward }
 # A drained node serves until its readiness probe has failed three times, and proxies have dropped it.
 - { name: FLOTILLA_PLACEMENT_REMOVAL_DELAY_MS, value: '25000' }
