@@ -1,6 +1,6 @@
 /**
  * Writes that are timed until mirrors have them: the loads of `npm run bench -- release`, in the form of those in
- * `heavy-loads.js`, and the calls of `distance`. They use only what the mirrors of release 0.8 have, except for `sync`.
+ * `heavy-loads.js`, and the calls of `distance`.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { anyOf, below, numbersBelow, values } from './application.js';

@@ -38,13 +38,11 @@ export async function countMirrorTrips({ 'round-trip': roundTripMs, samples, par
     try {
       for (const place of names) {
         for (const [row, { title, isMirrored }] of Object.entries(rows)) {
-          // The mirrors of release 0.8 have no `sync`.
-          const sides = isMirrored === undefined ? [own] : [own, released];
           const options = { isMirrored, place, samples, roundTripMs };
-          const [trips, before] = await Promise.all(sides.map((side) => sampleTrips(side, options)));
-          results.push({ row, title, place, trips: median(trips), releasedTrips: before && median(before) });
-          const cells = [median(trips), Math.max(...trips), before && median(before)];
-          table.row([row, place, ...cells.map((cell) => cell?.toFixed(1) ?? '-')]);
+          const [trips, before] = await Promise.all([own, released].map((side) => sampleTrips(side, options)));
+          results.push({ row, title, place, trips: median(trips), releasedTrips: median(before) });
+          const cells = [median(trips), Math.max(...trips), median(before)];
+          table.row([row, place, ...cells.map((cell) => cell.toFixed(1))]);
         }
       }
     } finally {
