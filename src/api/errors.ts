@@ -18,7 +18,7 @@ export const errorTable = {
   not_leader: kind(307, 'Not the leader', 'not_applied', true),
   invalid_request: kind(400, 'Invalid request', 'not_applied', false),
   invalid_key: kind(400, 'Invalid key', 'not_applied', false),
-  /** Only a node of 0.8 responds with it, at feature level 1. */
+  /** No node since 0.9 responds with it, but programs may still name it. */
   cross_partition: kind(400, 'Keys span multiple partitions', 'not_applied', false),
   /** The file is truncated, corrupt, of a newer format, or not a backup. None of it was served. */
   invalid_backup: kind(400, 'Invalid backup', 'not_applied', false),

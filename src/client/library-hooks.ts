@@ -65,8 +65,8 @@ export interface TxHooks extends KeyHome {
   readonly include: <Result>(call: Promise<Result>) => Promise<Result>;
   /** Runs a synchronous function, and takes back its writes if it throws. */
   readonly allOrNothing: (write: () => void) => void;
-  /** Adds a guard to the commit of this run of the transaction's function. Version 0.8 lacks it. */
-  readonly guardCommit?: (guard: CommitGuard) => void;
+  /** Adds a guard to the commit of this run of the transaction's function. */
+  readonly guardCommit: (guard: CommitGuard) => void;
 }
 
 /** For writes that depend on something which the commit does not compare. A step that need not wait returns no promise. */

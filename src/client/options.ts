@@ -612,7 +612,7 @@ export interface ZoneSurvival {
 
 /**
  * One node's view of the cluster. `replication`, `metadata` and `survival` are always present. They are optional so that
- * a store with the types of version 0.8 can be passed wherever one of this version can.
+ * a store with the types of version 0.9 can be passed wherever one of this version can.
  */
 export interface StoreStatus {
   readonly clusterId: string;

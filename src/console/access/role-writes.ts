@@ -16,8 +16,8 @@ export async function createRole(name: string, json: Terms): Promise<void> {
 }
 
 /**
- * The listing has no ETags, so this reads the role, compares it with `shown`, and writes on condition of that read. A
- * node of 0.8 sends no ETag, and can then check only that the role still exists.
+ * The listing has no ETags, so this reads the role, compares it with `shown`, and writes on condition of that read. If a
+ * proxy has removed the ETag, the condition is only that the role still exists.
  */
 export async function replaceRole(shown: RoleBody, json: Terms): Promise<void> {
   const path = rolePath(shown.name);

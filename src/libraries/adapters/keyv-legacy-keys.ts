@@ -4,10 +4,10 @@
  * whether there are any, and otherwise stops reading them. The check writes nothing, so a read-only token can make it, and
  * a crash leaves nothing behind.
  *
- * The keys are not moved. A Keyv 5 without a namespace stores its own keys there, and they look the same. And version 0.8
- * deletes a key only from the place where it has just read it, so a move in between would undo the delete.
+ * The keys are not moved. A Keyv 5 without a namespace stores its own keys there, and they look the same. And another
+ * process deletes a key only from the place where it has just read it, so a move in between would undo the delete.
  *
- * Safety: this version and 0.8 write a legacy key only after reading it, so a range without any stays empty. The exception
+ * Safety: an adapter writes a legacy key only after reading it, so a range without any stays empty. The exception
  * is a `set` in flight, which restores a key that was deleted or expired after its read. The check therefore scans twice,
  * far enough apart for such a `set` to end. To be missed, the last key would have to vanish during a `set` both times.
  */

@@ -51,7 +51,7 @@ function guardOf(tx: Tx, definition: CollectionDefinition): IndexGuard {
   if (guard === undefined) {
     guard = new IndexGuard(definition);
     guards.set(tx, known.set(definition.indexList, guard));
-    (Reflect.get(tx, libraryHooks) as TxHooks | undefined)?.guardCommit?.(guard);
+    (Reflect.get(tx, libraryHooks) as TxHooks | undefined)?.guardCommit(guard);
   }
   return guard;
 }

@@ -2,8 +2,7 @@
  * Lets a unique index hold before it is built. Until then an older record may own a value without having its entry. So
  * the first write that takes a value announces the index, and reads all records once. It keeps a hash of each value.
  *
- * The write does not build the index instead, because that is much slower than reading. A finished build would also make
- * a later `buildIndexes` do nothing, and the application may be saving that call until writers of version 0.8 are gone.
+ * The write does not build the index instead, because that is much slower than reading.
  *
  * Safety: the census begins once every writer maintains the index. A record that owns a value has therefore either held
  * it ever since, and is in the census, or has taken it later, and has its entry. The census only suggests records: the

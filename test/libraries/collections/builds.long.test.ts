@@ -26,7 +26,7 @@ beforeEach(() => {
   plain = collection(withoutIndexList(store), 'users', { schema });
 });
 
-/** A collection on this store finds no indexes there, and shares no list of them, like one of version 0.8. */
+/** A collection on this store finds no indexes there, and shares no list of them, so its writes leave them outdated. */
 function withoutIndexList(own: Store): Store {
   const scan = (send: () => unknown, { prefix }: { prefix?: string }) => (prefix === 'users/builds/' ? [] : send());
   return new Proxy(intercepted(own, { scan }), {
@@ -173,7 +173,7 @@ it.each(['absent', 'outdated'])(
   async (kind) => {
     if (kind === 'outdated') await users.insert('gone', { email: 'same' }).then(() => plain.delete('gone'));
     for (const [id, email] of Object.entries({ abe: 'a', ada: 'same', zoe: 'z' })) await plain.insert(id, { email });
-    // A writer of version 0.8 does not look for an older owner.
+    // Unlike a collection, this writer does not look for an older owner.
     const takeValue = (tx: Tx) => {
       tx.setJson('users/records/bob', { email: 'same' });
       tx.setJson('users/unique/email/s:same!', 'bob');

@@ -136,19 +136,19 @@ export function accessCases(tab: ConsoleTab, shared: () => { cluster: SecureTest
     expect(await admin.auth.getRole('rival')).toMatchObject({ read: ['theirs/'] });
   });
 
-  it('saves a role through a node of 0.8, which gives it no ETag', async () => {
-    await admin.auth.putRole('older', { read: ['a/'] });
+  it('saves a role through a proxy that removes its ETag', async () => {
+    await admin.auth.putRole('proxied', { read: ['a/'] });
     const conditions: unknown[] = [];
-    await tab.page.route('**/v1/auth/roles/older', (route) => {
+    await tab.page.route('**/v1/auth/roles/proxied', (route) => {
       if (route.request().method() === 'GET') {
-        return route.fulfill({ json: { name: 'older', builtIn: false, read: ['a/'], write: [] } });
+        return route.fulfill({ json: { name: 'proxied', builtIn: false, read: ['a/'], write: [] } });
       }
       conditions.push(route.request().headers()['if-match']);
       return route.continue();
     });
     await open('#/access');
     await signIn(cluster.token);
-    await press('Edit older');
+    await press('Edit proxied');
     await press('Save');
     await tab.dialogClosed();
     expect(conditions).toEqual(['*']);

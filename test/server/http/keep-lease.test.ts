@@ -53,12 +53,12 @@ test.each([
   ['/v1/batch', 'ops'],
   ['/v1/txn', 'then'],
   ['/v1/txn', 'else'],
-])('a retry of %s with %s gets the first result, although the default has changed', async (path, field) => {
+])('a retry of %s with %s gets the first result, because the digest omits the default', async (path, field) => {
   const { post } = await startServer();
   const compare = field === 'else' ? [{ key: 'k', exists: true }] : undefined;
   const send = (keepLease?: false) =>
     post(path, { compare, [field]: [{ op: 'increment', key: 'k', keepLease }] }, { 'Idempotency-Key': 'once' });
-  // This is what a node of 0.8 logs for the default.
+  // This has the digest that every release stores for the default.
   await send(false);
   expect(resultsOf(await send())).toMatchObject([{ value: '1' }]);
 });
