@@ -10,10 +10,6 @@ export function builtUrl(path, checkout = ownCheckout) {
   return pathToFileURL(join(checkout, 'dist', path)).href;
 }
 
-export function importBuilt(path, checkout) {
-  return import(builtUrl(path, checkout));
-}
-
 export function manifestOf(checkout = ownCheckout) {
   return JSON.parse(readFileSync(join(checkout, 'package.json'), 'utf8'));
 }
