@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { addedValues, allValues, chart, releasedChart, shopChart } from '../../deploy/support/charts.ts';
 import { newestRelease } from '../../release/support/builds.js';
 import { ControlPlane, hasKubernetes } from './support/control-plane.ts';
-import { machine, storageClass, volumes, type Container, type Pod } from './support/objects.ts';
+import { machine, storageClass, volumes, type Pod } from './support/objects.ts';
 
 const patience = { timeout: 240_000, interval: 500 };
 const manifests = ['kubernetes', 'kubernetes-archive', 'kubernetes-backup'].map((name) => `config/deploy/${name}.yaml`);
