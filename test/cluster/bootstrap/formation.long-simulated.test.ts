@@ -295,7 +295,7 @@ describe('peer messages are validated', () => {
     await world.clock.advance(10);
     const formation = world.founder('n2').process?.formation ?? expect.unreachable();
     const state = serveNow(formation, 'formation.state', null, 'n1') as { nonce: string; founding: string };
-    const good = { clusterId: 'a'.repeat(32), founding: state.founding, nonce: state.nonce };
+    const good = { clusterId: 'a'.repeat(32), founding: state.founding, nonce: state.nonce, level: 1 };
     const prepare = (payload: unknown, from = 'n1'): unknown => serveNow(formation, 'formation.prepare', payload, from);
     expect(prepare(null)).toEqual({ type: 'refused', reason: 'malformed request' });
     expect(prepare({ ...good, clusterId: 'short' })).toEqual({ type: 'refused', reason: 'malformed request' });
