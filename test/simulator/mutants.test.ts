@@ -2,13 +2,15 @@
  * The patches in `test/tools/simulator/mutants/` still fit the code. The stories in `test/seeded/` check what
  * they do.
  */
+import { stripTypeScriptTypes } from 'node:module';
 import { describe, expect, test } from 'vitest';
 import { mutants, seededBugs } from '../tools/simulator/mutants/mutants.ts';
 import { patchModules, readModule, type Edit, type Mutant } from '../tools/simulator/mutants/patch.ts';
 
 test.each(seededBugs)('the patch of %s applies to the sources', (bug) => {
   const mutant: Mutant = mutants[bug];
-  expect(() => patchModules(mutant)).not.toThrow();
+  // The simulator loads the patched text through Node.js, which accepts less syntax than Vitest.
+  expect(() => patchModules(mutant).forEach((text) => stripTypeScriptTypes(text))).not.toThrow();
   for (const [name, file] of mutant.edits.flatMap(({ imports = {} }) => Object.entries(imports))) {
     expect(new RegExp(`^export .*\\b${name}\\b`, 'm').test(readModule(file)), `${file} exports ${name}`).toBe(true);
   }
