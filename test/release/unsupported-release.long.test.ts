@@ -59,6 +59,9 @@ test(
     await using store = connect(first.url, { timeoutMs: 60_000 });
     await expect(store.cluster.prepareStop('n1', { dryRun: true })).rejects.toThrow(remedy);
     expect(await doctor()).toMatch(remedy);
+    expect(await doctor()).toMatch(
+      /n1 is running, but refuses its peers.* restart any upgraded node on its old version/,
+    );
     await oldStore.set('meanwhile', '2');
     expect(alone.node.stderr().slice(earlierLog.length)).not.toContain('peer connected');
 
