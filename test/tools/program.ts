@@ -33,7 +33,7 @@ function addSim(program: Command): void {
     .option('--trace', 'print every event (with --seed)')
     .option('--minimize', 'search for a shorter run with the same failure (with --seed)')
     .option('--coverage', 'list the code that the runs never executed (without --bug)')
-    .option('--bug <name>', 'inject a known bug that the simulator should detect (see npm run mutants)')
+    .option('--bug <name>', 'inject a known bug that the simulator should detect (from test/tools/simulator/mutants/)')
     .option(
       '--seconds <seconds>',
       'simulated seconds of fault injection per run (default: 5 to 60, chosen by the seed)',
