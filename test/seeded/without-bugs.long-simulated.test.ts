@@ -7,8 +7,11 @@ import type { Story } from './story.ts';
 const stories: Story[] = [];
 for (const load of Object.values(storyFiles).flat()) stories.push(...(await load()).stories);
 
-test('every seeded bug has a story', () => {
-  expect(new Set(stories.map(({ bug }) => bug))).toEqual(new Set(seededBugs));
+/** `storage/install.long.test.ts` catches the first, and `simulator/campaigns.long.test.ts` the others. */
+const caughtElsewhere = ['install-state-before-index', 'sweep-by-version', 'increment-not-kept'];
+
+test('every seeded bug has a story or another test', () => {
+  expect(new Set([...stories.map(({ bug }) => bug), ...caughtElsewhere])).toEqual(new Set(seededBugs));
 });
 
 for (const { bug, title, run, without } of stories) {

@@ -22,12 +22,14 @@ test('no invariant is violated by a few seeds', async () => {
   expect(stdout).toContain(' 0 partitions split');
 });
 
-/** The bugs that are caught soonest, each with a seed that catches it. `npm run mutants` covers them all. */
+/** The bugs that are caught soonest, and two without a story, each with its seed. `npm run mutants` covers them all. */
 test.each([
   ['own-append-counted-early', '13'],
   ['vote-erased-on-step-down', '13'],
   ['read-past-lock', '240'],
   ['split-misses-attachments', '161'],
+  ['increment-not-kept', '23'],
+  ['sweep-by-version', '24'],
 ])('a seeded bug is caught: %s', async (bug, seed) => {
   const { code, stdout, stderr } = await runTool(['mutants', '--only', bug, '--from', seed, '--workers', '1']);
   expect(stdout + stderr).toContain('1 of 1 caught');
