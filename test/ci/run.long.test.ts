@@ -80,7 +80,7 @@ test('uncommitted files and recent commits count as changed', () => {
 });
 
 test.each([
-  ['--everything', 'usage: .ci/run'],
+  ['--everything', 'The options are --all and --since'],
   ['--since no-such-commit', 'the changed files are unknown'],
 ])('%s is refused', (flags, message) => {
   const { status, output } = shell(`bash .ci/run ${flags}`);

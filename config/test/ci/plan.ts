@@ -41,7 +41,7 @@ function readFlags(): { readonly all?: boolean; readonly since?: string; readonl
     return parseArgs({ options: { all: { type: 'boolean' }, since: { type: 'string' }, out: { type: 'string' } } })
       .values;
   } catch (error) {
-    return fail(`${(error as Error).message}\nusage: .ci/run [--all | --since COMMIT]`);
+    return fail(`${(error as Error).message}\nThe options are --all and --since COMMIT.`);
   }
 }
 

@@ -15,14 +15,20 @@ const coreByTopic: Readonly<Record<string, readonly string[]>> = {
     'storage/power-cut.long',
     'embedded/durability.long',
   ],
-  crashes: ['process/failover/crash.long-serial'],
+  crashes: ['process/failover/crash.long-serial', 'process/client/bank.long-serial'],
   'a chaos run': ['process/failover/chaos.long'],
   conformance: ['process/http/conformance.long'],
   'the kept seeds': ['simulator/kept-seeds.long-simulated'],
   "the seeded bugs' stories": ['seeded/without-bugs.long-simulated'],
   'the oldest and the newest recorded data': ['release/data.long'],
   'the rolling upgrade': ['release/rolling-upgrade.long'],
-  "the manual's examples": ['process/manual/examples.long', 'process/manual/tutorial.long'],
+  "the manual's examples": [
+    'process/manual/examples.long',
+    'process/manual/tutorial.long',
+    'process/manual/deployment.long',
+    'process/manual/backup.long',
+    'process/manual/internals.long',
+  ],
 };
 
 export function readSuite(root: string): Suite {
