@@ -7,7 +7,7 @@
  * Safety: this build no longer handles what older versions send, and they would misread some of its requests. So a
  * connection carries no Raft message, and no request outside `readOnlyKinds`, until its peer is known to be supported.
  * - Only the response to a probe is evidence. A probe that fails or times out leaves the version unknown.
- * - A verdict holds for the nonce in that response, which every start of a node draws anew. It thus applies to exactly
+ * - A verdict holds for the nonce in that response, which is random for each start of a node. It thus applies to exactly
  *   the connections of the process that responded, and a peer that restarts, on any version, is probed again.
  */
 import { hostPortPattern } from '../../api/member-fields.ts';
