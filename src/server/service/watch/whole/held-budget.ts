@@ -1,6 +1,6 @@
 /**
  * Keeps the changes that all watches of a node hold back within `watch.buffersBytesMax`. Watches that follow one feed
- * hold the same objects, which count once. Beyond the limit, the watch that holds most is ended.
+ * hold the same objects, which count once. Beyond the limit, watches are ended until the rest fit.
  */
 import type { Change } from '../../../../core/kv/changes.ts';
 import { bytesOfChange } from '../buffers.ts';
@@ -49,9 +49,25 @@ export class HeldBudget {
   /** A watch that needs most of the limit by itself would need it again after resuming, so its cursor expires. */
   enforce(): void {
     while (this.#bytes > this.#bytesMax) {
-      const largest = this.holders.values().reduce((one, other) => (other.heldBytes > one.heldBytes ? other : one));
+      const holding = [...this.holders].filter(({ heldBytes }) => heldBytes > 0);
+      const largest = holding.reduce((one, other) => (other.heldBytes > one.heldBytes ? other : one));
       const detail = `the changes that wait for the rest of their transactions exceed ${this.#bytesMax} bytes on this node`;
-      largest.evict({ type: largest.heldBytes > this.#bytesMax / 2 ? 'too_old' : 'too_many', detail });
+      if (largest.heldBytes > this.#bytesMax / 2) largest.evict({ type: 'too_old', detail });
+      else nextToEvict(holding.filter((holder) => holder !== largest)).evict({ type: 'too_many', detail });
     }
   }
+}
+
+/**
+ * Chooses among the watches other than the largest. An evicted watch reads its backlog again from the start, so sparing
+ * the largest lets watches that do not fit together finish in turns.
+ *
+ * The smallest watch has the least to read again. But one that holds less than the average frees little, and may be a
+ * current watch that waits for one transaction.
+ */
+function nextToEvict(others: readonly ChangeHolder[]): ChangeHolder {
+  const averageBytes = others.reduce((sum, { heldBytes }) => sum + heldBytes, 0) / others.length;
+  return others
+    .filter(({ heldBytes }) => heldBytes >= averageBytes)
+    .reduce((one, other) => (other.heldBytes < one.heldBytes ? other : one));
 }
