@@ -110,7 +110,7 @@ export const schemas = {
       object({
         event: { const: 'transaction' },
         cursor: name,
-        data: object({ changes: list({ oneOf: changeEvents({}) }) }),
+        data: object({ changes: list({ oneOf: changeEvents({}) }) }, { backlog: { const: true } }),
       }),
     ],
   },

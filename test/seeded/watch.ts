@@ -186,6 +186,13 @@ export const stories: readonly Story[] = [
     planted: ['b', 'ready'],
   },
   {
+    bug: 'whole-backlog-ends-after-one-round',
+    title: 'two writes fall between the responses of two leaders to a resumed watch',
+    run: whole.resumeBetweenWrites,
+    without: ['second', 'first'],
+    planted: ['second'],
+  },
+  {
     bug: 'watch-trusts-older-filter',
     title: 'the poll for another watcher returns a position after the write',
     run: () => toldToNewWatcher(['b', 'a']),

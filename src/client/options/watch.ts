@@ -127,7 +127,7 @@ export type MirrorChange =
       readonly previous: MirrorEntry;
     };
 
-/** The changes of one write or transaction, which the mirror has applied together. */
+/** The changes of one write, transaction or catch-up, which the mirror has applied together. */
 export interface MirrorTransaction {
   /** Never empty. */
   readonly changes: readonly MirrorChange[];
@@ -136,11 +136,11 @@ export interface MirrorTransaction {
 /** The argument of a listener, by event name. */
 export interface MirrorEvents {
   /**
-   * The mirror has applied a change, and the rest of its transaction. After `cursor_expired` it reports only the net differences, and an expired key as
-   * deleted.
+   * The mirror has applied a change, and the rest of its transaction or catch-up. After a long backlog it reports only
+   * the last change of each key. After a new listing it reports the net differences, and an expired key as deleted.
    */
   readonly change: MirrorChange;
-  /** Follows the `change` events of a write or transaction, or of all the differences after `cursor_expired`. */
+  /** Follows the `change` events of a write or transaction, or all those with which the mirror has caught up. */
   readonly transaction: MirrorTransaction;
   /** The mirror has stopped for good, as after a revoked token, and its reads throw. Outages are not errors. */
   readonly error: Error;

@@ -3,13 +3,31 @@ import { isUtf8 } from 'node:buffer';
 import { decodeBinaryPage } from '../../api/binary-page.ts';
 import { formatETag } from '../../api/etag.ts';
 import { unpooledCopy } from '../../base/buffer-pool.ts';
+import { bytesOf } from '../calls/request-parts.ts';
 import type { KeySpace } from '../keys/key-space.ts';
 import { unexpectedPage } from '../keys/page-items.ts';
 import { contentOf, withJson } from '../keys/values.ts';
-import type { MirrorEntry } from '../options/watch.ts';
+import type { Key } from '../options.ts';
+import type { MirrorEntry, TransactionChange, TransactionWatchEvent } from '../options/watch.ts';
+
+export type MirroredEvent = TransactionWatchEvent | ListedPage | BacklogTransaction;
+
+/** By the key's bytes in Latin-1, so that a string and its UTF-8 find the same entry. */
+export type MirrorEntries = Map<string, MirrorEntry>;
+
+/** A transaction that the node has sent while the watch was catching up. A bookmark ends such a backlog. */
+interface BacklogTransaction {
+  readonly type: 'backlog';
+  readonly changes: readonly TransactionChange[];
+}
+
+/** A change that is ready to be applied. `name` is its key in `MirrorEntries`. */
+export type EntryUpdate =
+  | { readonly type: 'put'; readonly name: string; readonly entry: MirrorEntry }
+  | { readonly type: 'delete' | 'expire'; readonly name: string; readonly entry: undefined };
 
 /** Stands for a run of puts in a listing. */
-export interface ListedPage {
+interface ListedPage {
   readonly type: 'page';
   /** Each with its key's bytes in Latin-1. */
   readonly entries: readonly (readonly [name: string, entry: MirrorEntry])[];
@@ -36,8 +54,18 @@ export function listedPageOf(data: unknown, keys: KeySpace): ListedPage {
   return { type: 'page', entries };
 }
 
+export function updateOf(change: TransactionChange): EntryUpdate {
+  const name = nameOf(change.key);
+  if (change.type === 'put') return { type: 'put', name, entry: entryOf(change) };
+  return { type: change.type, name, entry: undefined };
+}
+
+export function nameOf(key: Key): string {
+  return bytesOf(key, 'key').toString('latin1');
+}
+
 /** Copies the bytes: an entry may outlive all its neighbors in a page of Node's Buffer pool, which has up to 64 KiB. */
-export function entryOf(put: Omit<MirrorEntry, 'text' | 'json'>): MirrorEntry {
+function entryOf(put: Omit<MirrorEntry, 'text' | 'json'>): MirrorEntry {
   const { keyText, revision, etag, contentType } = put;
   const key = typeof put.key === 'string' ? put.key : unpooledCopy(put.key);
   const { value, text, json } = contentOf(unpooledCopy(put.value));

@@ -8,7 +8,7 @@ import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
 import { RetryWarning } from '../calls/retry-warning.ts';
 import { bytesOf, jsonBytes, keyBytes } from '../calls/request-parts.ts';
 import type { KeySpace } from '../keys/key-space.ts';
-import { listedPageOf, type ListedPage } from './mirror-entries.ts';
+import { listedPageOf, type MirroredEvent } from './mirror-entries.ts';
 import { keyOf, valueOf, withJson } from '../keys/values.ts';
 import { ResumableStream, type WatchLine, type WatchParts, type WatchRequest } from './resumable-stream.ts';
 import type {
@@ -28,7 +28,7 @@ interface Limits extends CallLimits, Pick<WatchRequest, 'onBegun' | 'syncs'> {
   readonly draining?: AbortSignal;
 }
 
-interface Decoding<Event> extends Pick<WatchRequest, 'acceptsPages'> {
+interface Decoding<Event> extends Pick<WatchRequest, 'isMirror'> {
   /** Undefined skips the line. */
   readonly decode: (line: WatchLine) => Event | undefined;
 }
@@ -43,6 +43,12 @@ interface JsonChange {
   readonly revision: number;
   readonly etag: string;
   readonly partition: number;
+}
+
+/** The data of a transaction, in wire format. */
+interface JsonTransaction {
+  readonly changes: readonly WatchLine[];
+  readonly backlog?: true;
 }
 
 export class Watches {
@@ -64,7 +70,7 @@ export class Watches {
   begin(options: Options, limits: Limits): AsyncIterableIterator<TransactionWatchEvent> {
     const stop = new AbortController();
     const decode = options.transactions === true ? (line: WatchLine) => wholeEventOf(line, options) : eventOf;
-    const events = this.#events(options, limits, stop, { acceptsPages: false, decode });
+    const events = this.#events(options, limits, stop, { isMirror: false, decode });
     return {
       [Symbol.asyncIterator]() {
         return this;
@@ -79,12 +85,14 @@ export class Watches {
   }
 
   /** A watch within `keys`, whose listing comes in pages where the node offers them. Only its signal ends it at once. */
-  forMirror(keys: KeySpace, options: Options, limits: Limits): AsyncIterable<TransactionWatchEvent | ListedPage> {
-    const decode = (line: WatchLine): TransactionWatchEvent | ListedPage | undefined =>
-      line.event === 'page' ? listedPageOf(line.data, keys) : wholeEventOf(line, options);
-    return keys.strip(
-      this.#events(keys.target(options), limits, new AbortController(), { acceptsPages: true, decode }),
-    );
+  forMirror(keys: KeySpace, options: Options, limits: Limits): AsyncIterable<MirroredEvent> {
+    const decode = (line: WatchLine): MirroredEvent | undefined => {
+      if (line.event === 'page') return listedPageOf(line.data, keys);
+      const event = wholeEventOf(line, options);
+      const isBacklog = event?.type === 'transaction' && (line.data as JsonTransaction).backlog === true;
+      return isBacklog ? { type: 'backlog', changes: event.changes } : event;
+    };
+    return keys.strip(this.#events(keys.target(options), limits, new AbortController(), { isMirror: true, decode }));
   }
 
   /** The first event of a watch is a bookmark. */
@@ -113,15 +121,15 @@ export class Watches {
     for (const stop of this.#open) stop.abort();
   }
 
-  async *#events<Event extends TransactionWatchEvent | ListedPage>(
+  async *#events<Event extends MirroredEvent>(
     options: Options,
     limits: Limits,
     stop: AbortController,
-    { acceptsPages, decode }: Decoding<Event>,
+    { isMirror, decode }: Decoding<Event>,
   ): AsyncGenerator<Event, void, undefined> {
     const { signal, bookmarks = false, initial = false } = options;
     const skipped = [bookmarks ? '' : 'bookmark', initial ? '' : 'synced'];
-    const request = { ...requestOf(options, limits), acceptsPages };
+    const request = { ...requestOf(options, limits), isMirror };
     const isDraining = (): boolean => limits.draining?.aborted === true;
     if (isDraining() && signal?.aborted !== true) throw new FlotillaError(closedRefusal);
     if (this.#closed) stop.abort();
@@ -145,7 +153,7 @@ export class Watches {
 function requestOf(
   { prefix, key, from, initial = false, transactions = false }: Options,
   limits: Limits,
-): Omit<WatchRequest, 'acceptsPages'> {
+): Omit<WatchRequest, 'isMirror'> {
   if (prefix !== undefined && key !== undefined) {
     throw invalidArgument('Pass either key or prefix, not both. Omit both to watch all keys.');
   }
@@ -195,7 +203,7 @@ function wholeEventOf(line: WatchLine, { initial = false }: Options): Transactio
   const isSingle = event !== 'transaction';
   const isListed = initial && isSingle && isListingCursor(cursor);
   if (event === 'bookmark' || event === 'synced' || isListed) return eventOf(line);
-  const lines = isSingle ? [line] : (data as { readonly changes: readonly WatchLine[] }).changes;
+  const lines = isSingle ? [line] : (data as JsonTransaction).changes;
   const changes = lines.map(changeOf).filter((change) => change !== undefined);
   return changes.length === 0 ? undefined : { type: 'transaction', changes: changes.map(withJson), cursor };
 }

@@ -105,7 +105,7 @@ export function sinkOf({ exchange, stream, format, bodies, problemOf }: SinkOpti
       exchange.usage.delivered([change]);
       stream.send(append(format.head(change.type, cursor), change, partition) + format.tail);
     },
-    transaction: (parts, cursor) => {
+    transaction: (parts, cursor, { isBacklog }) => {
       if (stream.gone) return;
       let text = `${format.head('transaction', cursor)}{"changes":[`;
       let separator = '';
@@ -116,7 +116,7 @@ export function sinkOf({ exchange, stream, format, bodies, problemOf }: SinkOpti
           separator = ',';
         }
       }
-      stream.send(`${text}]}${format.tail}`);
+      stream.send(`${text}]${isBacklog ? ',"backlog":true' : ''}}${format.tail}`);
     },
     bookmark: (cursor) => stream.send(format.withoutData('bookmark', cursor)),
     synced: (cursor) => stream.send(format.withoutData('synced', cursor)),

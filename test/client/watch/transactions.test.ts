@@ -20,6 +20,10 @@ const listing = cursorOf('listing');
 const overtaking = cursorOf('overtaking');
 const started = bookmark(listing);
 const synced = { event: 'synced', cursor: 'c1' };
+const backlog = (...given: Parameters<typeof transaction>) => {
+  const line = transaction(...given);
+  return { ...line, data: { ...line.data, backlog: true } };
+};
 const contentOf = (mirror: Mirror): string =>
   Array.from(mirror, ([key, { text }]) => `${String(key)}=${text()}`)
     .sort()
@@ -110,6 +114,58 @@ describe('a mirror', () => {
       .toEqual(['delete b: a=2 c=8', 'put a: a=2 c=8', 'put c: a=2 c=8', 'transaction b,a,c: a=2 c=8']);
   });
 
+  it.each(['', 'app/'])('in the namespace "%s", applies a backlog as one step at the next bookmark', async (name) => {
+    const { responses, heard } = await open(name);
+    const [a, b] = [`${name}a`, `${name}b`];
+    send(responses[0], backlog({ [a]: '1' }, 'c2'), backlog({ [b]: null }, 'c3'), backlog({ [a]: '2' }, 'c4'));
+    send(responses[0], bookmark('c4'), transaction({ [a]: '3' }, 'c5'));
+    await expect
+      .poll(() => heard)
+      .toEqual([
+        'put a: a=2',
+        'delete b: a=2',
+        'put a: a=2',
+        'transaction a,b,a: a=2',
+        'put a: a=3',
+        'transaction a: a=3',
+      ]);
+  });
+
+  it('keeps its backlog unapplied when the stream breaks, even if the next node marks none', async () => {
+    const { mirror, responses, heard } = await open();
+    send(responses[0], backlog({ a: '1' }, 'c2'), ended('no_leader'));
+    await expect.poll(() => responses.length).toBe(2);
+    send(responses[1], transaction({ b: '1' }, 'c3'), ended('no_leader'));
+    await expect.poll(() => responses.length).toBe(3);
+    expect([contentOf(mirror), heard]).toEqual(['a=5 b=5', []]);
+    send(responses[2], bookmark('c3'));
+    await expect.poll(() => heard.at(-1)).toBe('transaction a,b: a=1 b=1');
+  });
+
+  it('has applied its backlog when sync resolves', async () => {
+    const { mirror, responses, heard } = await open();
+    const call = mirror.sync().then(() => heard.at(-1));
+    await expect.poll(() => responses.length).toBe(2);
+    send(responses[1], backlog({ a: '1' }, 'c2'), backlog({ b: '1' }, 'c3'), bookmark('c3'));
+    expect(await call).toBe('transaction a,b: a=1 b=1');
+  });
+
+  it.each(['cursor_expired', 'overloaded'] as const)('drops its backlog after %s, and lists again', async (code) => {
+    const { node, responses, heard } = await open();
+    send(responses[0], backlog({ a: '1' }, 'c2'), ended(code));
+    await expect.poll(() => node.cursors()).toEqual([undefined, undefined]);
+    send(responses[1], put('c', '1', listing), synced, bookmark('c3'), transaction({ c: '2' }, 'c4'));
+    await expect
+      .poll(() => heard.filter((one) => one.startsWith('transaction')))
+      .toEqual(['transaction a,b,c: c=1', 'transaction c: c=2']);
+  });
+
+  it('resumes a listing that an overloaded node has ended', async () => {
+    const streams = [watched([started, put('a', '5', listing), ended('overloaded')]), watched([started, synced])];
+    const node = await watchStub((_, count) => streams[count - 1]);
+    expect(contentOf(await storeOf(node.url).mirror(''))).toBe('a=5');
+  });
+
   it('still waits for synced if its stream breaks just before that', async () => {
     const syncDue = cursorOf('syncDue');
     const streams = [
@@ -160,6 +216,16 @@ describe('a watch with transactions', () => {
     ]);
     expect(events[0]?.changes.map(({ keyText }) => keyText)).toEqual(['a', 'b']);
     expect(node.cursors()).toEqual([undefined, overtaking]);
+  });
+
+  it('yields a backlog like any other transactions, and resumes it after an overloaded node has ended it', async () => {
+    const streams = [
+      watched([bookmark('c0'), backlog({ a: '1' }, 'c1'), ended('overloaded')]),
+      watched([bookmark('c1'), backlog({ a: '2' }, 'c2')]),
+    ];
+    const node = await watchStub((_, count) => streams[count - 1]);
+    const events = await take(storeOf(node.url).watch({ transactions: true }), 2);
+    expect(events.map(({ type, cursor }) => `${type} ${cursor}`)).toEqual(['transaction c1', 'transaction c2']);
   });
 
   it('yields a listing as puts with initial, and nothing but transactions without it', async () => {

@@ -47,7 +47,7 @@ describe.each([
 
   it('is one server-sent event', async () => {
     const { client, sink } = await open('transactions=true');
-    sink.transaction?.(parts, 'c1');
+    sink.transaction?.(parts, 'c1', { isBacklog: false });
     sink.bookmark('c2');
     expect(await client.until('data: {}\n\n')).toBe(
       `retry: 500\n\nid: c1\nevent: transaction\ndata: ${JSON.stringify(data)}\n\nid: c2\nevent: bookmark\ndata: {}\n\n`,
@@ -56,11 +56,22 @@ describe.each([
 
   it('is one line of JSON that matches the schema, for each watch', async () => {
     const watches = [await open('transactions=true', ndjson), await open('transactions=true', ndjson)];
-    for (const { sink } of watches) sink.transaction?.(parts, 'c1');
+    for (const { sink } of watches) sink.transaction?.(parts, 'c1', { isBacklog: false });
     for (const { client } of watches) {
       const answer = { status: 200, headers: client.answer.headers, body: Buffer.from(await client.until('\n')) };
       expect(expectJson(answer, 'watchLine', ndjson.Accept)).toEqual({ event: 'transaction', cursor: 'c1', data });
     }
+  });
+
+  it('says if it is part of a backlog', async () => {
+    const { client, sink } = await open('transactions=true', ndjson);
+    sink.transaction?.(parts, 'c1', { isBacklog: true });
+    const answer = { status: 200, headers: client.answer.headers, body: Buffer.from(await client.until('\n')) };
+    expect(expectJson(answer, 'watchLine', ndjson.Accept)).toEqual({
+      event: 'transaction',
+      cursor: 'c1',
+      data: { ...data, backlog: true },
+    });
   });
 
   it('follows the page of the entries that were listed before it', async () => {
@@ -69,7 +80,7 @@ describe.each([
       'Flotilla-Listing-Pages': 'true',
     });
     sink.listed?.({ ...put('a'), value: Buffer.of() } as Change, onePartition, () => 'c0');
-    sink.transaction?.(parts, 'c1');
+    sink.transaction?.(parts, 'c1', { isBacklog: false });
     sink.synced('c2');
     const lines = (await client.until('"c2"}\n')).trimEnd().split('\n');
     expect(lines.map((line) => (JSON.parse(line) as { event: string }).event)).toEqual([

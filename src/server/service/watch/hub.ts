@@ -13,7 +13,7 @@
  * - A `BookmarkRound` runs about every `watch.bookmarkMs` while there are watchers. It sends a bookmark to each watcher
  *   that is current, and ends those that have gone unconfirmed for `watch.contactMs`.
  * - A watch of whole transactions has a `WholeStream` (`whole/`), which holds changes back until their transactions are
- *   complete.
+ *   complete. It also marks the events of a backlog, which a mirror applies as one step.
  * - `LogHolds` tells the replicas how much log to hold, and which keys need commit notices. The hub calls it when
  *   a watch starts or follows a split, and after each round.
  *
@@ -260,7 +260,7 @@ export class WatchHub {
     this.#admitted.add(owner, 1);
     this.#watchers.set(scout, owner);
     this.#joinFeeds(scout);
-    scout.whole?.sync();
+    scout.whole?.sync({ hasListed: false });
     const found = await promise;
     cancel();
     this.#close(scout);
@@ -340,10 +340,11 @@ export class WatchHub {
     this.#joinFeeds(watcher);
     if (watcher.whole === undefined) return;
     const { positions } = watcher.resumeAt();
-    // Safety: with unchanged positions, every listed share was committed before the first read, which waited for the rest.
+    // Safety: with unchanged positions, the listing shows the instant before its first read. Every listed share was
+    // committed by then, and that read waited for the rest.
     const isUnchanged = [...positions].every(([partition, { index }]) => began?.get(partition)?.index === index);
     if (positions.size === 1 || isUnchanged) watcher.sink.synced(watcher.cursor());
-    else watcher.whole.sync();
+    else watcher.whole.sync({ hasListed: true });
   }
 
   #joinFeeds(watcher: Watcher): void {

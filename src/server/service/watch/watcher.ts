@@ -45,8 +45,11 @@ export interface WatchSink {
   event(change: Change, partition: PartitionId, cursor: string): void;
   /** If present, it gets the entries of the initial listing instead of `event`. `cursor` may be called later, or never. */
   listed?(put: Change, partition: PartitionId, cursor: () => string): void;
-  /** Needed for a watch of whole transactions, in which it gets every change after the initial listing. */
-  transaction?(parts: readonly PartitionChanges[], cursor: string): void;
+  /**
+   * Needed for a watch of whole transactions, in which it gets every change after the initial listing. `isBacklog`: the
+   * watch is catching up, and a bookmark follows when it has.
+   */
+  transaction?(parts: readonly PartitionChanges[], cursor: string, marks: { readonly isBacklog: boolean }): void;
   /** Every write that was acknowledged before the leaders were asked for their positions has been delivered. */
   bookmark(cursor: string): void;
   /** The initial listing is complete. */
@@ -92,7 +95,7 @@ interface Followed {
 export interface WholeDelivery {
   readonly order: TransactionOrder;
   readonly isBlocked: boolean;
-  sync(): void;
+  sync(after: { readonly hasListed: boolean }): void;
   catchUpWith(points: ReadonlyMap<PartitionId, ChangePoint>): void;
   bookmark(): void;
   add(arriving: ArrivingPart): void;
@@ -153,6 +156,15 @@ export class Watcher {
   /** False until the initial listing has passed its first key. */
   get hasListed(): boolean {
     return this.#unlisted?.length !== this.target.bytes.length;
+  }
+
+  get partitionCount(): number {
+    return this.#positions.size;
+  }
+
+  /** Whether it reads the log of any partition by itself, instead of following the feed. */
+  get isLagging(): boolean {
+    return this.#feeds.size < this.#positions.size;
   }
 
   partitions(): Iterable<PartitionId> {

@@ -58,6 +58,11 @@ export class AppliedTransactions {
   readonly #attempts = new Map<string, Attempt>();
   #step = 0;
 
+  /** The step of the latest entry. */
+  get step(): number {
+    return this.#step;
+  }
+
   /** Entries are first applied in order, and repeats are ignored. */
   applied(entry: AppliedEntry, writes: readonly StateWrite[]): void {
     const { partition, index, term } = entry;

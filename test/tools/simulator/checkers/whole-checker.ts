@@ -1,11 +1,13 @@
 /**
  * Checks one watch of whole transactions, across its resumes. It receives every change once. The watched shares of a
  * transaction come in one event, and the watch neither starts nor ends a listing between them. No write comes before
- * one of its partition that was committed before it began, or before an earlier change to one of its keys.
+ * one of its partition that was committed before it began, or before an earlier change to one of its keys. A backlog
+ * ends in a state that the store had, unless the watched keys were written during each of its rounds.
  */
 import type { PartitionId } from '../../../../src/core/ports/ids.ts';
 import type { WatchCursor, WatchTarget } from '../../../../src/server/service/watch/cursor.ts';
 import type { PartitionChanges } from '../../../../src/server/service/watch/watcher.ts';
+import { catchUpRoundsMax } from '../../../../src/server/service/watch/whole/whole-stream.ts';
 import { Violation } from '../violation.ts';
 import type { EntryPlace } from './applied-transactions.ts';
 import { checkChange, isWatched, type WatchChecker } from './watch-checker.ts';
@@ -25,6 +27,8 @@ export class WholeChecker {
   readonly #checker: WatchChecker;
   readonly #target: WatchTarget;
   readonly #progress = new Map<PartitionId, PartitionProgress>();
+  /** The latest commit among the delivered writes, in the steps of `AppliedTransactions`. */
+  #lastCommitStep = 0;
 
   /** `start` is the cursor of the first bookmark, or of `synced`. */
   constructor(checker: WatchChecker, target: WatchTarget, start: Start) {
@@ -67,7 +71,8 @@ export class WholeChecker {
     }
     for (const place of places.values()) {
       const progress = this.#progressIn(place.partition);
-      const { beginStep } = this.#checker.transactions.of(place);
+      const { beginStep, commitStep } = this.#checker.transactions.of(place);
+      this.#lastCommitStep = Math.max(this.#lastCommitStep, commitStep);
       progress.lastBeginStep = Math.max(progress.lastBeginStep, beginStep);
     }
   }
@@ -75,6 +80,23 @@ export class WholeChecker {
   /** The node claims to have delivered everything up to these positions. */
   bookmark(positions: Start['positions']): void {
     for (const [partition, { index }] of positions) this.#expectDelivered(partition, index, 'a bookmark');
+  }
+
+  /** A backlog has ended, whose first round began after `sinceStep`. */
+  caughtUp(partitions: readonly PartitionId[], sinceStep: number): void {
+    const checker = this.#checker;
+    const watched = partitions.flatMap((partition) =>
+      Array.from({ length: checker.last(partition) }, (_, at) => ({ partition, index: at + 1 }))
+        .filter((place) => this.#watchedKeys(place).length > 0)
+        .map((place) => ({ ...place, commitStep: checker.transactions.of(place).commitStep })),
+    );
+    // A change that a later round brings was committed after the first round began.
+    if (watched.filter(({ commitStep }) => commitStep > sinceStep).length >= catchUpRoundsMax - 1) return;
+    for (const { partition, index, commitStep } of watched) {
+      const { through, later } = this.#progressIn(partition);
+      if (commitStep >= this.#lastCommitStep || index <= through || later.has(index)) continue;
+      throw violation(`ends a backlog without entry ${index}, but with a write that was committed later`, partition);
+    }
   }
 
   /** Returns a partition with applied changes that the watcher has not received, if any. */

@@ -160,6 +160,11 @@ export const watchMutants = {
       { file: 'server/service/watch/hub', find: 'overtaking: start.overtaking', replace: 'overtaking: undefined' },
     ],
   },
+  'whole-backlog-ends-after-one-round': {
+    description: "A backlog ends at the leaders' positions, although they were reported at different times.",
+    storyOnly: true,
+    edits: [{ file: 'server/service/watch/whole/whole-stream', find: 'order.arrivals === arrivals', replace: 'true' }],
+  },
   'watch-waits-for-all-intents': {
     description:
       'A watch starts only after every transaction in its partition has ended, so a stalled one blocks unrelated watches and locks.',

@@ -109,6 +109,8 @@ class SimWatcher {
   /** Replaces `delivery` until `synced`. */
   #listing: ListingChecker | undefined;
   #cursor: string | undefined;
+  /** Set while the node catches up. It ends with the last of `bookmarks`, and needs no proof within one partition. */
+  #backlog: { readonly sinceStep: number; readonly hasOnePartition: boolean; bookmarks: number } | undefined;
   /** Numbers its connections, so that events from an earlier one are ignored. */
   #connection = 0;
   #close: () => void = () => undefined;
@@ -170,6 +172,9 @@ class SimWatcher {
     node.onEnd(() => {
       if (this.#connection === connection) this.#leave();
     });
+    const isResumed = from !== undefined && this.#listing === undefined;
+    this.#backlog = undefined;
+    if (isResumed && this.#transactions) this.#beginBacklog({ bookmarks: 2 });
     const begin = (): WatchSink => this.#sink(connection);
     const request = {
       target: this.#target,
@@ -186,6 +191,20 @@ class SimWatcher {
       if (outcome?.type === 'watching') this.#close = outcome.close;
       else this.#refused(outcome);
     }, world.violated);
+  }
+
+  #beginBacklog({ bookmarks }: { readonly bookmarks: number }): void {
+    const { positions } = parsedCursor(this.#target, this.#cursor ?? '');
+    const sinceStep = this.#options.world.watches.transactions.step;
+    this.#backlog = { sinceStep, hasOnePartition: positions.size === 1, bookmarks };
+  }
+
+  #maybeEndBacklog({ positions }: WatchCursor): void {
+    const backlog = this.#backlog;
+    if (backlog === undefined || (backlog.bookmarks -= 1) > 0) return;
+    this.#backlog = undefined;
+    if (this.delivery instanceof WholeChecker && !backlog.hasOnePartition)
+      this.delivery.caughtUp([...positions.keys()], backlog.sinceStep);
   }
 
   #pickNode(up: readonly SimNode[]): SimNode {
@@ -270,8 +289,9 @@ class SimWatcher {
           this.#received(partition, change);
           this.#cursor = cursor;
         }),
-      transaction: (parts, cursor) =>
+      transaction: (parts, cursor, { isBacklog }) =>
         guarded(() => {
+          if (!isBacklog && this.#backlog !== undefined) throw new Violation('watches', 'a backlog is not marked');
           for (const { partition, changes } of parts) {
             for (const change of changes) {
               this.#listing?.event(partition, change);
@@ -280,6 +300,7 @@ class SimWatcher {
           }
           if (this.delivery instanceof WholeChecker) this.delivery.transaction(parts);
           this.#cursor = cursor;
+          if (isBacklog && this.#backlog === undefined) this.#beginBacklog({ bookmarks: 1 });
           // Such a cursor is soon replaced, so a move at a random time would hardly ever resume from one.
           if (isTransactionsCursor(cursor) && !this.#settled && random.chance(overtakingLeaveChance)) this.#leave();
         }),
@@ -290,6 +311,7 @@ class SimWatcher {
           const parsed = parsedCursor(this.#target, cursor);
           this.delivery ??= this.#checkerFrom(parsed);
           this.delivery.bookmark(parsed.positions);
+          this.#maybeEndBacklog(parsed);
         }),
       synced: (cursor) =>
         guarded(() => {

@@ -137,12 +137,14 @@ export class TransactionOrder {
   }
 
   /**
-   * Call it after the first round. A listing, or a position that the leaders reported one by one, can include some
-   * shares of a transaction and lack the others. Those others are among the shares that are here now, but nothing
-   * identifies them. The returned function therefore yields all of these with their predecessors, once they are complete.
+   * Call it after a round. A listing, or a position that the leaders reported one by one, can include some shares of a
+   * transaction and lack the others. It can also include a write and lack an earlier one. The missing changes are among
+   * those that are here now, but nothing identifies them. The returned function therefore yields all of these with their
+   * predecessors, once they are complete.
    */
   remainder(): () => readonly HeldPart[] | undefined {
-    const transactions = [...this.#byId.values()];
+    const held = [...this.#queues.values()].flatMap(({ parts }) => parts.after(0));
+    const transactions = held.map(({ transaction }) => transaction);
     return () =>
       this.#withClocks(() => {
         const together = this.#withPredecessors(transactions);

@@ -5,6 +5,10 @@
  * sent. While any must wait, this class runs one round after another (`rounds.ts`), and counts them against the node's
  * `HeldBudget`. A write within one partition normally passes through in the call that adds it.
  *
+ * A stream **catches up** after its listing, when it is resumed, and when its watcher has left a feed. It then reads each
+ * log at its own pace, so the events pass through states that the store never had. They are marked as a backlog, and the
+ * bookmark or `synced` that ends them waits for a round that brings no change (`#catchUpRounds`).
+ *
  * Invariant: from `synced` on, the events up to any cursor add up to a state with only whole transactions.
  */
 import type { ChangePoint } from '../../../../cluster/replica/change-log.ts';
@@ -24,6 +28,15 @@ export interface WholeStreamPorts {
   readonly hasParticipants: () => boolean;
 }
 
+interface CatchUpPlan {
+  /** The positions for the first round, if the leaders have reported them before the watcher read anything. */
+  readonly points?: ReadonlyMap<PartitionId, ChangePoint>;
+  readonly roundsMax: number;
+}
+
+/** Under constant writes every round brings changes, and the reader must still get its bookmark or `synced`. */
+export const catchUpRoundsMax = 5;
+
 export class WholeStream implements WholeDelivery, ChangeHolder {
   readonly order: TransactionOrder;
   readonly #watcher: Watcher;
@@ -36,8 +49,11 @@ export class WholeStream implements WholeDelivery, ChangeHolder {
   #remainder: (() => readonly HeldPart[] | undefined) | undefined;
   /** A bookmark is due when this many parts have been sent. */
   #bookmarkAfter: number | undefined;
+  /** Set until the rounds of a catch-up have finished. */
+  #catchUp: CatchUpPlan | undefined;
+  /** True from the start of a catch-up until the bookmark that ends it. False for one that ends with `synced`. */
+  #isBacklog = false;
   #isRunningRounds = false;
-  #isStarting = false;
   #isBlocked = false;
   #progress: PromiseWithResolvers<void> | undefined;
 
@@ -56,25 +72,30 @@ export class WholeStream implements WholeDelivery, ChangeHolder {
     return this.#isBlocked;
   }
 
-  /** Sends `synced` once the watcher's position, with the changes before that event, splits no transaction. */
-  sync(): void {
+  /**
+   * Sends `synced` once the watcher's position, with the changes before that event, splits no transaction. One round
+   * is enough for that. After a listing, further rounds look for a state that the store had.
+   */
+  sync({ hasListed }: { readonly hasListed: boolean }): void {
     this.#remainder = () => undefined;
-    void this.#start(undefined, () => (this.#remainder = this.order.remainder()));
+    this.#catchUp = { roundsMax: hasListed ? catchUpRoundsMax : 1 };
+    void this.#runRounds();
   }
 
-  /** Sends a bookmark as soon as a resumed stream has caught up with the positions that the leaders had at its start. */
+  /** Catches up with the positions that the leaders had at the start of a resumed stream, and then sends a bookmark. */
   catchUpWith(points: ReadonlyMap<PartitionId, ChangePoint>): void {
-    void this.#start(points, () => (this.#bookmarkAfter = this.order.arrivals));
+    this.#beginBacklog({ points, roundsMax: catchUpRoundsMax });
+    void this.#runRounds();
   }
 
   /**
    * The watcher has read everything that a periodic round asked for. Its bookmark must follow all of that.
    *
    * Safety: such a round may have begun before the stream did. Clients take any bookmark after the opening one to cover
-   * the start of the stream, so none is sent before the stream's own first round has finished.
+   * the start of the stream, and to end a backlog, so a stream that catches up sends only its own.
    */
   bookmark(): void {
-    if (this.#isStarting || this.#remainder !== undefined) return;
+    if (this.#isBacklog || this.#remainder !== undefined) return;
     this.#bookmarkAfter ??= this.order.arrivals;
     this.#send();
   }
@@ -128,6 +149,7 @@ export class WholeStream implements WholeDelivery, ChangeHolder {
     const watcher = this.#watcher;
     if (this.#bookmarkAfter !== undefined && this.order.hasSent(this.#bookmarkAfter)) {
       this.#bookmarkAfter = undefined;
+      this.#isBacklog = false;
       watcher.sink.bookmark(watcher.cursor());
     }
     const isSyncDue = this.#remainder !== undefined;
@@ -157,8 +179,17 @@ export class WholeStream implements WholeDelivery, ChangeHolder {
       this.#heldBytes -= bytesOfPart(part);
       if (this.#counted.delete(part)) budget.release(part.changes);
     }
-    watcher.sink.transaction?.(parts, watcher.cursor({ isSyncDue }));
+    // Even a change that has just come from a feed can overtake the older ones of a partition in which the watcher lags.
+    if (!isSyncDue && !this.#isBacklog && watcher.isLagging) this.#beginBacklog({ roundsMax: catchUpRoundsMax });
+    watcher.sink.transaction?.(parts, watcher.cursor({ isSyncDue }), { isBacklog: this.#isBacklog });
     return true;
+  }
+
+  #beginBacklog(catchUp: CatchUpPlan): void {
+    this.#catchUp = catchUp;
+    this.#isBacklog = true;
+    // A periodic bookmark that is still due would end the backlog too early.
+    this.#bookmarkAfter = undefined;
   }
 
   async #waitForReader(): Promise<void> {
@@ -181,24 +212,45 @@ export class WholeStream implements WholeDelivery, ChangeHolder {
     budget.enforce();
   }
 
-  async #start(points: ReadonlyMap<PartitionId, ChangePoint> | undefined, onFinished: () => void): Promise<void> {
-    this.#isStarting = true;
-    // The leaders have reported `points` before the watcher read anything.
-    await this.#round(points);
-    this.#isStarting = false;
-    onFinished();
-    this.#send();
-  }
-
-  /** A blocked stream needs none: it cannot read the pages that a round would wait for. */
+  /** A blocked stream begins none for its held changes: it cannot read the pages that a round would wait for. */
   async #runRounds(): Promise<void> {
-    if (this.#isRunningRounds || this.#isStarting) return;
+    if (this.#isRunningRounds) return;
     this.#isRunningRounds = true;
-    while (!this.order.isEmpty && !this.#isBlocked && !this.#watcher.ended) {
-      await this.#round(undefined);
-      this.#send();
+    while (!this.#watcher.ended) {
+      if (this.#catchUp !== undefined) await this.#catchUpRounds(this.#catchUp);
+      else if (this.order.isEmpty || this.#isBlocked) break;
+      else {
+        await this.#round(undefined);
+        this.#send();
+      }
     }
     this.#isRunningRounds = false;
+  }
+
+  /**
+   * Runs rounds until one brings no change, and then makes the bookmark or `synced` due.
+   *
+   * Safety: the leaders report their positions at different times, so one round can bring a write and miss an earlier
+   * one in another partition. A round that brings nothing proves more. Every change that has arrived was committed before
+   * it began, and every change that was committed by then has arrived. They add up to the store's state at that instant.
+   * They are also all complete, so they are sent, with the bookmark or `synced`, before the watcher can add another.
+   *
+   * The events of a single partition are in order, and need no such proof. If the last round still brings changes, the
+   * state has every write that was committed before that round, and some of the later ones.
+   */
+  async #catchUpRounds({ points, roundsMax }: CatchUpPlan): Promise<void> {
+    const { order } = this;
+    const watcher = this.#watcher;
+    for (let count = 1; ; count += 1) {
+      const { arrivals } = order;
+      await this.#round(count === 1 ? points : undefined);
+      if (order.arrivals === arrivals || watcher.partitionCount === 1 || count === roundsMax || watcher.ended) break;
+      this.#send();
+    }
+    this.#catchUp = undefined;
+    if (this.#remainder === undefined) this.#bookmarkAfter = order.arrivals;
+    else this.#remainder = order.remainder();
+    this.#send();
   }
 
   async #round(points: ReadonlyMap<PartitionId, ChangePoint> | undefined): Promise<void> {

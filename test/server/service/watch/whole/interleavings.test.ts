@@ -1,6 +1,7 @@
 /** A watch of whole transactions under generated traffic: each write arrives once, whole, in order and soon. */
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { catchUpRoundsMax } from '../../../../../src/server/service/watch/whole/whole-stream.ts';
 import { Random } from '../../../../tools/simulator/random.ts';
 import { Logs, type Reader } from './logs.ts';
 import { Writes, type Share, type Write } from './writes.ts';
@@ -58,6 +59,43 @@ test('under any interleaving, each write arrives once, whole, and after those of
         writes.expectWholeAndInOrder([...events, ...reader.entries]);
       },
     ),
+  );
+});
+
+test('under any interleaving, a backlog ends in a state that the store had', async () => {
+  const steps = fc.oneof(
+    { weight: 2, arbitrary: fc.record({ step: fc.nat(20), choice: fc.nat(1) }) },
+    { weight: 1, arbitrary: fc.record({ delay: partitions }) },
+    { weight: 1, arbitrary: fc.record({ slowLeader: partitions }) },
+  );
+  // The shares of a transaction arrive within two rounds, so these are too few to give every round a change.
+  const count = Math.floor((catchUpRoundsMax - 1) / 2);
+  const begun = fc.array(fc.tuple(shares, fc.constantFrom(2, 3)), { minLength: count, maxLength: count });
+  const script = fc.array(steps, { minLength: 20, maxLength: 60, size: 'max' });
+  await fc.assert(
+    fc.asyncProperty(begun, script, partitions, async (transactions, actions, slow) => {
+      const logs = new Logs(3);
+      const { cursor, close } = await logs.watch();
+      close();
+      const writes = new Writes(logs);
+      for (const transaction of transactions) writes.begin(...transaction);
+      logs.of(slow).isLeaderSlow = true;
+      const reader = await logs.watch({ from: cursor });
+      for (const action of actions) {
+        const unfinished = writes.all.filter(({ stages }) => stages.length > 0);
+        if ('step' in action && unfinished.length > 0)
+          writes.step(unfinished[action.step % unfinished.length]!, action.choice);
+        if ('delay' in action) logs.of(action.delay).isDelayed = !logs.of(action.delay).isDelayed;
+        if ('slowLeader' in action) logs.of(action.slowLeader).isLeaderSlow = !logs.of(action.slowLeader).isLeaderSlow;
+        await logs.run();
+      }
+      finishAll(writes);
+      for (const partition of [1, 2, 3]) Object.assign(logs.of(partition), { isDelayed: false, isLeaderSlow: false });
+      await logs.run(1);
+      expect(reader.bookmarks.length).toBeGreaterThan(1);
+      writes.expectRealState(reader.entries.slice(0, reader.bookmarks[1]));
+    }),
+    { numRuns: 1000 },
   );
 });
 

@@ -117,6 +117,8 @@ export class Logs {
   readonly hub: WatchHub;
   /** How often a leader was asked for its position. */
   points = 0;
+  /** Called when a leader is asked for its position. */
+  onPoint: ((partition: number) => unknown) | undefined;
   pageEntriesMax = Infinity;
   readonly #logs: Log[];
   readonly #partitions: { id: number; parent?: number }[];
@@ -139,6 +141,7 @@ export class Logs {
       point: async (id, _deadlineAt, keys) => {
         const log = this.of(id);
         this.points += 1;
+        this.onPoint?.(id);
         await this.#until(() => !log.isLeaderSlow);
         const awaited = keys === undefined ? [] : log.lockedIds;
         await this.#until(() => !log.lockedIds.some((one) => awaited.includes(one)));
@@ -207,6 +210,8 @@ export class Reader {
   readonly told: string[] = [];
   /** The partition and index of each change, by transaction. */
   readonly entries: string[][] = [];
+  /** The events in `told` that were marked as a backlog. */
+  readonly backlog: string[] = [];
   /** For each bookmark, how many events preceded it. */
   readonly bookmarks: number[] = [];
   /** The cursor of each event in `told`. */
@@ -219,11 +224,12 @@ export class Reader {
 
   readonly sink: WatchSink = {
     event: (_change, _partition, cursor) => this.#take('a single change', cursor),
-    transaction: (parts, cursor) => {
+    transaction: (parts, cursor, { isBacklog }) => {
       const keys = parts.flatMap(({ changes }) => changes.map(({ key }) => Buffer.from(key).toString().slice(2)));
       this.entries.push(
         parts.flatMap(({ partition, changes }) => changes.map(({ revision }) => `${partition}-${revision}`)),
       );
+      if (isBacklog) this.backlog.push(keys.join('+'));
       this.#take(keys.join('+'), cursor);
     },
     bookmark: (cursor) => {

@@ -149,3 +149,24 @@ export async function resumeAfterOvertaking(): Promise<string[]> {
   first.close();
   return (await logs.watch({ from: first.cursors[0] })).told;
 }
+
+/** Partition 1 reports its position, and is then written before partition 2, which reports later. */
+export async function writesBetweenPositions(logs: Logs): Promise<void> {
+  logs.of(1).arePollsDelayed = true;
+  logs.of(1).put('first');
+  logs.of(2).put('second');
+  logs.of(2).isLeaderSlow = false;
+  await logs.run();
+  logs.of(1).arePollsDelayed = false;
+  await logs.run();
+}
+
+/** A watch resumes among two writes. Returns the events before the bookmark that ends its backlog. */
+export async function resumeBetweenWrites(): Promise<string[]> {
+  const logs = new Logs();
+  const { cursor } = await logs.watch();
+  logs.of(2).isLeaderSlow = true;
+  const { told, bookmarks } = await logs.watch({ from: cursor });
+  await writesBetweenPositions(logs);
+  return told.slice(0, bookmarks[1] ?? 0);
+}

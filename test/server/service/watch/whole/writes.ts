@@ -105,6 +105,27 @@ export class Writes {
     expect(faults).toEqual([]);
   }
 
+  /** The events must hold exactly the watched shares of the writes that were committed up to some instant. */
+  expectRealState(events: readonly (readonly string[])[]): void {
+    const committed = this.all
+      .toSorted((one, other) => one.acknowledgedAt - other.acknowledgedAt)
+      .map(({ shares, indexes }) =>
+        shares
+          .filter(([partition, key]) => indexes.has(partition) && !key.startsWith('_'))
+          .map(([partition]) => entryName(partition, indexes.get(partition)!)),
+      );
+    const states = [
+      [],
+      ...committed.map((_, at) =>
+        committed
+          .slice(0, at + 1)
+          .flat()
+          .sort(),
+      ),
+    ];
+    expect(states).toContainEqual(events.flat().sort());
+  }
+
   #tick(): number {
     return (this.#now += 1);
   }
