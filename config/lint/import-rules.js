@@ -36,6 +36,7 @@ const clientLayers = [
   ['transactions', 'watch'],
   ['admin', 'leases'],
   ['connection'],
+  ['snapshot'],
   ['store'],
   ['connect'],
 ];

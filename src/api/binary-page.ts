@@ -15,7 +15,7 @@ import type { ResponseBody } from './schemas.ts';
 export const binaryPageType = 'application/vnd.flotilla.page';
 
 export interface BinaryPage<Bytes extends Uint8Array = Buffer> {
-  readonly fields: Omit<ResponseBody<'scan'>, 'items'>;
+  readonly fields: Omit<ResponseBody<'scan'> & ResponseBody<'snapshotItems'>, 'items'>;
   readonly items: readonly BinaryItem<Bytes>[];
 }
 

@@ -50,6 +50,8 @@ export const errorTable = {
   request_in_progress: kind(409, 'Request still in progress', 'unknown', true),
   /** The watch cannot resume because changes after its cursor are no longer available. */
   cursor_expired: kind(410, 'Cursor expired', 'not_applied', false),
+  /** The snapshot was released, lost or closed at a limit, and the keys that the read needs have changed since. */
+  snapshot_expired: kind(410, 'Snapshot expired', 'not_applied', false),
   /** The retry slot no longer has the result of this request, so an earlier attempt may have been applied. */
   session_expired: kind(410, 'Retry slot expired', 'unknown', false),
   precondition_failed: kind(412, 'Precondition failed', 'not_applied', false),

@@ -24,6 +24,19 @@ export const backupLimits = {
   changedKeyBytesMax: 64 * 1024 * 1024,
 } as const;
 
+export const snapshotLimits = {
+  /** A node closes the views of a snapshot that has been neither read nor renewed for this long. */
+  idleMsMax: 60_000,
+  renewEveryMs: 15_000,
+  ageMsMax: 6 * 3_600_000,
+  /** On each node. A snapshot has one view for each partition of its range. */
+  viewsMax: 16_384,
+  /** On each node, for the views whose keys have changed. */
+  memoryBytesMax: 64 * 1024 * 1024,
+  /** How long such a view may retain overwritten data when the disk is short of space. */
+  lowDiskMsMax: 10_000,
+} as const;
+
 export const authLimits = {
   tokensMax: 2000,
   rolesMax: 500,

@@ -89,14 +89,14 @@ function changeEvents<const Resuming extends Properties>(resuming: Resuming) {
 }
 
 export const schemas = {
-  scan: object({ items: list(scanned) }, { prefixes: list(folder), cursor: name, mark: name }),
+  scan: object({ items: list(scanned) }, { prefixes: list(folder), cursor: name, mark: name, snapshot: name }),
   /** One line of a streamed scan. */
   scanLine: {
     oneOf: [
       scanned,
       folder,
       object({ end: { const: true }, count }, { cursor: name }),
-      object({ end: { const: false }, count, error: problem }, { cursor: name }),
+      object({ end: { const: false }, count, error: problem }, { cursor: name, snapshot: name }),
     ],
   },
   /** One line of a watch: a change or a transaction, a bookmark, the end of the initial listing, or the error that ends the stream. */
@@ -116,6 +116,8 @@ export const schemas = {
   },
   watchCursor: object({ cursor: name }),
   count: object({ count }, { cursor: name }),
+  snapshot: object({ snapshot: name, ttlMs: count }),
+  snapshotItems: object({ items: list(scanned) }, { unread: list(count) }),
   prefixDelete: object({ deleted: count }, { atLeast: flag, cursor: name }),
   putResult: withKey({ revision: count, partition: count, created: flag }, { expiresAt: time }),
   deleteResult: withKey({ revision: count, deleted: { const: true } }),
@@ -279,6 +281,7 @@ export const requestSchemas = {
     },
   }),
   transaction,
+  snapshotKeys: object({ keys: { ...list(oneOfPairs({}, {}, ['key'])), minItems: 1, maxItems: operationsMax } }),
   ...clusterRequestSchemas,
   ...authRequestSchemas,
   ...leaseRequestSchemas,

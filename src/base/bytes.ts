@@ -137,3 +137,15 @@ export class Scratch {
     return this.#bytes;
   }
 }
+
+/** The longest prefix of all `keys`, as a view of the first. Empty if there are none. */
+export function commonPrefix(keys: readonly Uint8Array[]): Buffer {
+  const [first = new Uint8Array()] = keys;
+  let { length } = first;
+  for (const key of keys) {
+    let shared = 0;
+    while (shared < length && key[shared] === first[shared]) shared += 1;
+    length = shared;
+  }
+  return asBuffer(first).subarray(0, length);
+}

@@ -37,6 +37,7 @@ export type { Mirror } from './watch/mirror.ts';
 export type * from './options.ts';
 export type * from './typed-results.ts';
 export type * from './options/watch.ts';
+export type { Snapshot } from './snapshot.ts';
 export type { Store } from './store.ts';
 export type { TlsOptions } from './options/security.ts';
 

@@ -57,6 +57,7 @@ export interface FlotillaErrorDetails {
   readonly idempotencyKey?: string | undefined;
   readonly deleted?: number | undefined;
   readonly keyBytesMax?: number | undefined;
+  readonly lastKey?: string | Uint8Array | undefined;
   readonly key?: string | undefined;
   readonly index?: string | undefined;
   readonly issues?: FlotillaError['issues'];
@@ -122,6 +123,8 @@ export class FlotillaError extends Error {
   declare readonly deleted?: number;
   /** Only if a bound of a range was too long: the node's limit. */
   declare readonly keyBytesMax?: number;
+  /** Only with `snapshot_expired`, from a scan that has yielded items: the last one's key. Pass it as `after` to go on. */
+  declare readonly lastKey?: string | Uint8Array;
   /** Only from a collection or queue: the key of the record or job, and the name of the index that refused. */
   declare readonly key?: string;
   declare readonly index?: string;
@@ -150,6 +153,7 @@ export class FlotillaError extends Error {
     this.idempotencyKey = details.idempotencyKey;
     if (details.deleted !== undefined) this.deleted = details.deleted;
     if (details.keyBytesMax !== undefined) this.keyBytesMax = details.keyBytesMax;
+    if (details.lastKey !== undefined) this.lastKey = details.lastKey;
     if (details.key !== undefined) this.key = details.key;
     if (details.index !== undefined) this.index = details.index;
     if (details.issues !== undefined) this.issues = details.issues;

@@ -453,10 +453,11 @@ export interface ScanOptions extends CallOptions {
    */
   readonly pageSize?: number;
   /**
-   * `snapshot` shows one moment across all partitions, or fails with `txn_conflict` if the range keeps changing. It is a
-   * single page, by default of up to 10,000 items: a longer scan fails with `value_too_large` before it yields anything.
+   * By default, all items show one instant. `latest` reads each part of the range when it gets there, so it can see later
+   * writes and half of a transaction, but never waits for a snapshot or loses one. `snapshot` is like the default, but
+   * while a member runs 0.9, it fails if the range does not fit one page or keeps changing.
    */
-  readonly consistency?: 'linearizable' | 'snapshot';
+  readonly consistency?: 'linearizable' | 'snapshot' | 'latest';
 }
 
 export interface PageOptions extends Omit<ScanOptions, 'pageSize'> {
@@ -464,10 +465,16 @@ export interface PageOptions extends Omit<ScanOptions, 'pageSize'> {
   readonly limit?: number;
   /** The previous page's cursor. Undefined, null and `''` select the first page. */
   readonly cursor?: string | null | undefined;
-  /** With `snapshot`, each page shows one moment, and may end before `limit`. Two pages show different moments. */
-  readonly consistency?: 'linearizable' | 'snapshot';
   /** Sets `marks` on the page. Default false. */
   readonly marks?: boolean;
+}
+
+export interface SnapshotOptions extends CallOptions {
+  /**
+   * The `id` of a snapshot that this or another process has taken. Undefined, null and `''` take a new one. It may come
+   * from an untrusted client: it shows only keys that this store may read now.
+   */
+  readonly id?: string | null | undefined;
 }
 
 export interface Page<Item = ScanEntry> {
@@ -491,7 +498,8 @@ export type Listed<KeysOnly, Delimiter> =
   | (Delimiter extends Key ? ScanFolder : never);
 
 /** The range to count. Without any bound, all keys. `reverse` only sets the direction of `after`. */
-export type CountOptions = CallOptions & Pick<ScanOptions, 'prefix' | 'start' | 'end' | 'after' | 'reverse'>;
+export type CountOptions = CallOptions &
+  Pick<ScanOptions, 'prefix' | 'start' | 'end' | 'after' | 'reverse' | 'consistency'>;
 
 export interface ScanKey {
   /** A string if the key is valid UTF-8, otherwise bytes. Other calls accept either. */

@@ -55,6 +55,7 @@ import type {
   ScanOptions,
   SetOptions,
   SetResult,
+  SnapshotOptions,
   StoreStatus,
   TouchResult,
   Transaction,
@@ -70,7 +71,9 @@ import { abortRestore, abortTimeoutMsDefault, abortWhileProgressing, restore } f
 import { bytesOf, keyBytes, ownBytes } from './calls/request-parts.ts';
 import { withoutAfter } from './keys/key-range.ts';
 import { readPage } from './keys/page.ts';
-import { scanPages, type ScanItem } from './keys/scan.ts';
+import { HeldSnapshot } from './keys/held-snapshot.ts';
+import { scanPages, type ListingSource, type ScanItem } from './keys/scan.ts';
+import { Snapshot } from './snapshot.ts';
 import { keyHomeOf } from './transactions/connection.ts';
 import { runOptimistic } from './transactions/optimistic.ts';
 import { prepareTransaction } from './keys/txn.ts';
@@ -125,6 +128,7 @@ export class Store {
   readonly locks: LockCalls;
   readonly #connection: Connection;
   readonly #keys: KeySpace;
+  readonly #listings: ListingSource;
 
   // The hooks are not a member, so that they are no part of the public type.
   static {
@@ -146,6 +150,7 @@ export class Store {
   constructor(source: StoreOptions | Connection, keys = KeySpace.root) {
     this.#connection = source instanceof Connection ? source : new Connection(source);
     this.#keys = keys;
+    this.#listings = { caller: this.#connection.caller, keys };
     this.cluster = this.#connection.cluster;
     this.auth = this.#connection.auth;
     this.leases = new LeaseCalls(this.#connection, keys);
@@ -218,7 +223,7 @@ export class Store {
     const options = optionCheckers.getMany.copyOf(given);
     const stored = keyList(keys).map((key) => keyBytes(this.#keys.key(key)));
     return withOwnSignal(this.#connection.limits(options), (limits) =>
-      getMany(this.#connection.operations, stored, options, limits),
+      getMany(this.#connection, stored, options, limits),
     );
   }
 
@@ -497,8 +502,9 @@ export class Store {
   }
 
   /**
-   * Iterates over entries in bytewise key order, fetching pages on demand. `timeoutMs` applies to each page. Within a
-   * page, each partition is read at one point in time, but the scan is a snapshot only with `consistency`.
+   * Iterates over entries in bytewise key order, fetching pages on demand. `timeoutMs` applies to each page. All
+   * entries show one instant, so the loop does not see its own writes. If the keys have changed and the node that holds
+   * that instant is lost, the scan fails with `snapshot_expired`.
    *
    * With `delimiter`, it yields the folders under the prefix, in order among the keys, and skips their contents.
    *
@@ -526,12 +532,13 @@ export class Store {
   scan(...given: Overloaded<Key, AnyScanOptions>): AsyncIterable<ScanKey | ScanEntry | ScanFolder> {
     this.#connection.nestedCalls.check('store.scan', 'tx.scan');
     const options = this.#keys.range(withoutAfter(withPrefix(optionCheckers.scan, given)));
-    return this.#keys.strip(scanPages(this.#connection.caller, options, this.#connection.limits(options)));
+    return this.#keys.strip(scanPages(this.#listings, options, this.#connection.limits(options)));
   }
 
   /**
    * Returns one page of a listing, and the cursor of the next. The cursor may come from an untrusted client: it cannot
-   * select keys outside the range that the other options give. `timeoutMs` applies to each request.
+   * select keys outside the range that the other options give. `timeoutMs` applies to each request. Each page shows an
+   * instant of its own. For pages that agree, use a `snapshot`.
    *
    * @example
    * ```ts
@@ -555,12 +562,12 @@ export class Store {
   async page(...given: Overloaded<Key, PageOptions>): Promise<Page<ScanItem>> {
     this.#connection.nestedCalls.check('store.page', 'tx.scan');
     const options = withPrefix(optionCheckers.page, given);
-    return readPage(this.#connection.caller, this.#keys, options, this.#connection.limits(options));
+    return readPage(this.#listings, options, this.#connection.limits(options));
   }
 
   /**
-   * Counts the keys that `scan` would list, without transferring them. `timeoutMs` applies to each request, not to the
-   * whole call. Not a snapshot: a key written or deleted meanwhile may or may not be counted.
+   * Counts the keys that `scan` would list, at one instant and without transferring them. `timeoutMs` applies to each
+   * request, not to the whole call.
    *
    * @example
    * ```ts
@@ -574,7 +581,33 @@ export class Store {
   async count(...given: Overloaded<Key, CountOptions>): Promise<number> {
     this.#connection.nestedCalls.check('store.count', 'tx.scan');
     const options = this.#keys.range(withoutAfter(withPrefix(optionCheckers.count, given)));
-    return countKeys(this.#connection.caller, options, this.#connection.limits(options));
+    return countKeys(this.#listings, options, this.#connection.limits(options));
+  }
+
+  /**
+   * Holds the keys with a prefix as they are now, for any number of reads. The store keeps the snapshot alive until it
+   * ends, or has not been used for ten minutes. With `id`, it opens an existing snapshot instead, without a request.
+   *
+   * @example
+   * ```ts
+   * await store.set('account/ada', '100');
+   * await using snapshot = await store.snapshot('account/');
+   * await store.set('account/bob', '30');
+   * console.log(await snapshot.count(), await snapshot.has('account/bob')); // => 1 false
+   * ```
+   */
+  async snapshot(prefix: Key, options: SnapshotOptions = {}): Promise<Snapshot> {
+    const connection = this.#connection;
+    connection.nestedCalls.check('store.snapshot', 'the methods of tx');
+    optionCheckers.snapshot.check(options);
+    const own = ownBytes(prefix);
+    const stored = bytesOf(this.#keys.target({ prefix: own }).prefix, 'prefix');
+    const id = options.id ?? '';
+    const isShared = id !== '';
+    const held = isShared
+      ? new HeldSnapshot(connection.caller, id, stored)
+      : await HeldSnapshot.open(connection.caller, stored, connection.limits(options));
+    return new Snapshot({ connection, keys: this.#keys, prefix: own, held, isShared });
   }
 
   /**

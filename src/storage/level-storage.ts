@@ -168,7 +168,7 @@ export async function openLevelStorage(options: LevelStorageOptions): Promise<Le
     logger?.info({ directory, logStore, checkedBytes, openMs }, 'storage is open');
     const saveSpace = (isLow: boolean): void => {
       log.saveSpace(isLow);
-      state.saveSpace(isLow);
+      state.saveSpace(isLow, () => storage.rangeViewsClosed());
     };
     const capacity: LevelStorage['capacity'] = () => ({
       // Once the header cache has overflowed, the keys that it holds are the limit: other keys stay uncached until the

@@ -10,6 +10,8 @@ import type { PartitionId } from '../core/ports/ids.ts';
 import type {
   DeadReplicas,
   LogWrite,
+  RangeView,
+  RangeViewOptions,
   RecoveredGroup,
   RemovedReplica,
   StagedPrefix,
@@ -36,7 +38,8 @@ import { CountsBudget } from './state/counts-budget.ts';
 import type { SharedState } from './state/group-state.ts';
 import { HeaderCache } from './state/header-cache.ts';
 import { HeaderCacheWarmer } from './state/header-cache-warmer.ts';
-import { KeyIndexBudget } from './state/key-index.ts';
+import { afterAllNames, KeyIndexBudget } from './state/key-index.ts';
+import type { ViewedState } from './state/range-views.ts';
 import type { HashSecret } from './state/keyed-hash.ts';
 import { areaEnd, areaKey, nodePartition } from './format/keys.ts';
 import { emptyGroup, recoverGroups, type StoredGroup } from './recovery.ts';
@@ -262,7 +265,24 @@ export class NodeStorage implements OfflineStorage {
   }
 
   openView(partition: PartitionId): StateView {
-    return this.#snapshots.openView(this.#group(partition).state.staged());
+    return this.#snapshots.openView(this.#group(partition).state.staged({ from: '', to: afterAllNames }));
+  }
+
+  openRangeView(partition: PartitionId, options: RangeViewOptions): RangeView {
+    const { state } = this.#group(partition);
+    const viewed: ViewedState = {
+      appliedIndex: () => state.appliedIndex,
+      values: (range) => this.#trackRead(state.values(range)),
+      lookUp: (key) => state.lookUp(key),
+      spans: () => state.keys.spans,
+      pin: (bounds) => this.#snapshots.pinRangeView(state.staged(bounds)),
+    };
+    return state.views.open(viewed, options);
+  }
+
+  /** Resolves when no range view retains the data that has been deleted so far. */
+  rangeViewsClosed(): Promise<void> {
+    return this.#snapshots.rangeViewsClosed();
   }
 
   openBarrier(partition: PartitionId, index: LogIndex): StateBarrier | undefined {

@@ -13,6 +13,7 @@ import { diagnosisRouteDescriptions } from './diagnosis.ts';
 import { headersOf } from './error-headers.ts';
 import { keyRoutes } from './keys.ts';
 import { manyKeysRoutes } from './many-keys.ts';
+import { snapshotRoutes } from './snapshots.ts';
 import { headers, parameters, type HeaderName } from './parameters.ts';
 import { simpleRouteDescriptions } from './simple.ts';
 import {
@@ -31,6 +32,7 @@ type Json = Readonly<Record<string, unknown>>;
 export const routeDescriptions: readonly RouteDescription[] = [
   ...keyRoutes,
   ...manyKeysRoutes,
+  ...snapshotRoutes,
   ...watchRoutes,
   ...simpleRouteDescriptions,
   ...clusterRouteDescriptions,

@@ -12,7 +12,7 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
         tag: 'many keys',
         summary: 'Scan keys in order',
         description:
-          'Scans all partitions in bytewise key order. A page ends at `limit` or at a size limit of a few ' +
+          'Scans all partitions in bytewise key order, as of one instant. A page ends at `limit` or at a size limit of a few ' +
           'megabytes, and has a cursor if more keys may follow. With `Accept: application/x-ndjson`, the ' +
           'response has one line per key or folder, in order, and a final status line. With ' +
           `\`Accept: ${binaryPageType}\`, the page has the binary form that the HTTP API reference describes.`,
@@ -33,6 +33,8 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
           'scanMetadata',
           'reverse',
           'scanConsistency',
+          'atSnapshot',
+          'scanPaging',
           'mark',
           'route',
           'timeoutMs',
@@ -48,7 +50,7 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
             content: { type: 'json', schema: 'scan', lines: 'scanLine', binary: binaryPageType },
           },
         ],
-        problems: ['invalid_key', 'feature_not_enabled', 'txn_conflict', ...readProblems],
+        problems: ['invalid_key', 'feature_not_enabled', 'txn_conflict', 'snapshot_expired', ...readProblems],
       },
       delete: {
         operationId: 'deletePrefix',
@@ -89,9 +91,8 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
         tag: 'many keys',
         summary: 'Count the keys in a range',
         description:
-          'Counts the keys that a scan would list, without transferring them. Not a snapshot: a key written or deleted ' +
-          'meanwhile may or may not be counted. Runs until it is complete, unless `Flotilla-Timeout-Ms` or `cursor` ' +
-          'is given.',
+          'Counts the keys that a scan would list, as of one instant, without transferring them. Runs until it is ' +
+          'complete, unless `Flotilla-Timeout-Ms` or `cursor` is given.',
         parameters: [
           'prefix',
           'prefixBase64',
@@ -102,7 +103,8 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
           'after',
           'afterBase64',
           'countCursor',
-          'consistency',
+          'scanConsistency',
+          'atSnapshot',
           'route',
           'timeoutMs',
           'failOnStall',
@@ -115,7 +117,7 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
             content: { type: 'json', schema: 'count' },
           },
         ],
-        problems: ['invalid_key', ...readProblems],
+        problems: ['invalid_key', 'feature_not_enabled', 'snapshot_expired', ...readProblems],
       },
     },
   },

@@ -157,9 +157,17 @@ export const parameters = {
   consistency: inQuery('consistency', 'The consistency level.', { enum: ['linearizable'], default: 'linearizable' }),
   scanConsistency: inQuery(
     'consistency',
-    'With `snapshot`, the page shows one moment across all partitions. If its range keeps changing until the ' +
-      'timeout, the request fails with `txn_conflict`. Not for NDJSON.',
-    { enum: ['linearizable', 'snapshot'], default: 'linearizable' },
+    'By default the response shows one instant. `latest` reads each part of the range as it is by then, which never ' +
+      'waits for a pause of writes. `snapshot` differs from the default only while a member runs 0.9.',
+    { enum: ['linearizable', 'snapshot', 'latest'], default: 'linearizable' },
+  ),
+  atSnapshot: inQuery('snapshot', 'The id of a snapshot that covers the range. The response shows its instant.'),
+  snapshotId: { ...inQuery('snapshot', 'The id of the snapshot.'), required: true },
+  scanPaging: inHeader(
+    'Flotilla-Scan',
+    'With `hold`, a page that has a cursor also has a `snapshot`, with which to request the next one. With ' +
+      '`hold-if-short`, only a page with fewer than `limit` items does. `latest` is like `consistency=latest`.',
+    { enum: ['hold', 'hold-if-short', 'latest'] },
   ),
   mark: inQuery(
     'mark',
@@ -375,7 +383,7 @@ export const headers = {
     schema: { enum: ['true'] },
   },
   'Flotilla-Scan': {
-    description: 'With `per-partition`, each partition is read linearizably. With `snapshot`, all at one moment.',
+    description: 'With `per-partition`, each partition is read linearizably. With `snapshot`, all at one instant.',
     schema: { enum: ['per-partition', 'snapshot'] },
   },
   'Flotilla-Watch-Load': {

@@ -152,7 +152,10 @@ const listed = {
   keysOnly: flag,
   metadata: flag,
   // `stale` comes from an options object that is shared with a get. A linearizable scan satisfies it.
-  consistency: rule('"linearizable" or "snapshot"', (value) => value === 'snapshot' || read.consistency.accepts(value)),
+  consistency: rule(
+    '"linearizable", "snapshot" or "latest"',
+    (value) => value === 'snapshot' || value === 'latest' || read.consistency.accepts(value),
+  ),
 };
 const pageSize = number;
 const keyOrPrefix = {
@@ -269,6 +272,11 @@ export const optionCheckers = {
     marks: flag,
     ...call,
   }),
+  snapshot: optionsOf<Options.SnapshotOptions>('snapshot', {
+    id: rule('a string', (value) => value === null || typeof value === 'string'),
+    ...call,
+  }),
+  snapshotGet: optionsOf<Options.CallOptions>('snapshot.get', call),
   txScan: optionsOf<Options.TxScanOptions>('tx.scan', {
     ...listed,
     pageSize,
@@ -282,10 +290,7 @@ export const optionCheckers = {
     end: listed.end,
     after: listed.after,
     reverse: listed.reverse,
-    consistency: {
-      ...unsupported('a count is not a snapshot, so count the entries of tx.scan'),
-      accepts: read.consistency.accepts,
-    },
+    consistency: listed.consistency,
     limit: unsupported('every key in the range is counted'),
     delimiter: unsupported('every key in the range is counted, so scan to count folders'),
     ...call,

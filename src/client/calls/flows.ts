@@ -43,6 +43,7 @@ const kinds = {
 
 function kindOf({ method, path }: Call): Kind {
   if (path.startsWith('/v1/kv?')) return method === 'GET' ? kinds.scan : kinds.deletePrefix;
+  if (path.startsWith('/v1/snapshots/get?')) return kinds.scan;
   if (path.startsWith('/v1/count?')) return kinds.count;
   if (path.startsWith('/v1/kv')) return method === 'GET' ? kinds.get : kinds.other;
   return path === '/v1/batch' ? kinds.batch : path === '/v1/txn' ? kinds.txn : kinds.other;

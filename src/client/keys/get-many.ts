@@ -1,11 +1,14 @@
 /**
  * Reads any number of keys, by default at one moment. Up to the limits of a transaction, that is one atomic read. A
- * longer or larger list is read twice, key by key.
+ * longer or larger list is read from a snapshot.
  */
 import { operationsMax } from '../../api/limits.ts';
+import { commonPrefix } from '../../base/bytes.ts';
 import { isBytes } from '../arguments/arguments.ts';
-import type { CallLimits } from '../calls/caller.ts';
+import type { Caller, CallLimits } from '../calls/caller.ts';
 import { FlotillaError, hasCode, invalidArgument } from '../flotilla-error.ts';
+import { HeldSnapshot, withNewSnapshots } from './held-snapshot.ts';
+import { getFromSnapshot } from './snapshot-gets.ts';
 import { KeySpace } from './key-space.ts';
 import type { Entry, GetManyOptions, GetOptions, Key, TxnResult } from '../options.ts';
 import { prepareTransaction, type PreparedTransaction } from './txn.ts';
@@ -20,15 +23,11 @@ export interface KeyReader {
 
 /** A read's timeout starts only when the read does, so the end of a long list does not time out in the queue. */
 const readsInFlightMax = 512;
-/** How often `readTwice` checks its keys before it gives up. */
-const checksMax = 8;
-const optOut = 'pass atomic: false if they need not agree.';
-const remedy = `Read up to ${operationsMax} keys and 2 MiB at a time, or ${optOut}`;
 
 /** `keys` are stored keys that have been checked. Throws a FlotillaError. */
 export async function getMany(
-  reader: KeyReader,
-  keys: readonly Key[],
+  { caller, operations: reader }: { readonly caller: Caller; readonly operations: KeyReader },
+  keys: readonly Buffer[],
   options: GetManyOptions,
   limits: CallLimits,
 ): Promise<GetManyEntries> {
@@ -38,7 +37,7 @@ export async function getMany(
     throw invalidArgument('An atomic read cannot be stale. Omit atomic, or the options for stale reads.');
   }
   if (!atomic || keys.length <= 1) return readEach(reader, keys, options, limits);
-  return (await maybeReadAtOnce(reader, keys, limits)) ?? readTwice(reader, keys, limits);
+  return (await maybeReadAtOnce(reader, keys, limits)) ?? readFromSnapshot(caller, keys, limits);
 }
 
 export function keyList(names: Iterable<Key>): Key[] {
@@ -84,41 +83,20 @@ async function maybeReadAtOnce(
     if (hasCode(error, 'value_too_large')) return undefined;
     if (!hasCode(error, 'txn_conflict')) throw error;
     const { code, status, requestId, outcome, retryable } = error;
-    const detail = `${cannotRead(keys)}, because transactions keep them locked. Retry, or ${optOut}`;
+    const detail =
+      `getMany cannot read these ${keys.length} keys at one moment, because transactions keep them locked. ` +
+      'Retry, or pass atomic: false if they need not agree.';
     throw new FlotillaError({ code, status, requestId, outcome, retryable, detail, cause: error });
   }
 }
 
-/**
- * Reads every key, then reads the absent and the changing ones at one moment, and then reads the others again.
- *
- * Safety: an ETag never recurs, so a key that has the same one before and after that moment had it at that moment. An
- * absent key has no ETag, and may have come and gone between two reads. It is therefore always in the atomic read.
- */
-async function readTwice(reader: KeyReader, keys: readonly Key[], limits: CallLimits): Promise<GetManyEntries> {
-  const keysAt = (positions: readonly number[]): Key[] => positions.map((at) => keys[at] as Key);
-  const entries = await readEach(reader, keys, {}, limits);
-  const unsteady = [...keys.keys()].filter((at) => entries[at] === undefined);
-  let steady = [...keys.keys()].filter((at) => entries[at] !== undefined);
-  if (unsteady.length > operationsMax) {
-    throw invalidArgument(`${cannotRead(keys)}, because ${unsteady.length} of them are absent. ${remedy}`);
-  }
-  for (let checks = 0; checks < checksMax; checks += 1) {
-    const atMoment = await maybeReadAtOnce(reader, keysAt(unsteady), limits);
-    if (atMoment === undefined) break;
-    const again = await readEach(reader, keysAt(steady), {}, limits);
-    const changed = new Set(steady.filter((at, i) => again[i]?.etag !== entries[at]?.etag));
-    if (changed.size === 0) {
-      unsteady.forEach((at, i) => (entries[at] = atMoment[i]));
-      return entries;
+function readFromSnapshot(caller: Caller, keys: readonly Buffer[], limits: CallLimits): Promise<GetManyEntries> {
+  return withNewSnapshots(async () => {
+    const snapshot = await HeldSnapshot.open(caller, commonPrefix(keys), limits);
+    try {
+      return await getFromSnapshot(caller, snapshot, keys, limits);
+    } finally {
+      void snapshot.release();
     }
-    for (const at of changed) unsteady.push(at);
-    steady = steady.filter((at) => !changed.has(at));
-  }
-  const detail = `${cannotRead(keys)}, because too many of them keep changing. ${remedy}`;
-  throw new FlotillaError({ code: 'txn_conflict', detail, outcome: 'not_applied', retryable: true });
-}
-
-function cannotRead(keys: readonly Key[]): string {
-  return `getMany cannot read these ${keys.length} keys at one moment`;
+  });
 }

@@ -19,22 +19,31 @@ export interface ReceivedPage {
   /** The node's cursor. Undefined after the last page. */
   readonly cursor: string | undefined;
   readonly mark: string | undefined;
+  /** The id with which to request the next page. */
+  readonly snapshot: string | undefined;
+  readonly isInstant: boolean;
   /** The size of the response. */
   readonly bytes: number;
 }
 
 export function decodePage(response: CallResult, shape: PageShape): ReceivedPage {
-  const isBinary = response.headers['content-type']?.startsWith(binaryPageType) === true;
-  const page = isBinary ? decodeBinaryPage(response.body) : undefined;
-  if (page === undefined) throw unexpectedPage('The page is malformed. Check whether a proxy is modifying responses.');
-  const { cursor, mark, prefixes = [] } = page.fields;
+  const page = binaryPageOf(response);
+  const { cursor, mark, snapshot, prefixes = [] } = page.fields;
   const { length } = page.items;
   const entryAt = (at: number): ScanItem => entryOf(page.items[at] as BinaryItem, shape);
   const bytes = response.body.length;
-  if (prefixes.length === 0) return { length, itemAt: entryAt, cursor, mark, bytes };
+  const isInstant = response.headers['flotilla-scan'] === 'snapshot';
+  if (prefixes.length === 0) return { length, itemAt: entryAt, cursor, mark, snapshot, isInstant, bytes };
   const entries = Array.from({ length }, (_, at) => entryAt(at));
   const items = withFolders(entries, prefixes, shape);
-  return { length: items.length, itemAt: (at) => items[at] as ScanItem, cursor, mark, bytes };
+  return { length: items.length, itemAt: (at) => items[at] as ScanItem, cursor, mark, snapshot, isInstant, bytes };
+}
+
+export function binaryPageOf(response: CallResult): BinaryPage {
+  const isBinary = response.headers['content-type']?.startsWith(binaryPageType) === true;
+  const page = isBinary ? decodeBinaryPage(response.body) : undefined;
+  if (page === undefined) throw unexpectedPage('The page is malformed. Check whether a proxy is modifying responses.');
+  return page;
 }
 
 export function unexpectedPage(detail: string): FlotillaError {

@@ -6,22 +6,29 @@
  * A node's cursor would not do: it shows the namespace's prefix, and released nodes let a forged one leave the range.
  */
 import { createHash } from 'node:crypto';
-import type { Caller, CallLimits } from '../calls/caller.ts';
+import type { CallLimits } from '../calls/caller.ts';
 import { bytesOf } from '../calls/request-parts.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 import { clientLimits } from '../limits.ts';
 import type { Page, PageOptions } from '../options.ts';
+import { withNewSnapshots } from './held-snapshot.ts';
 import { partAfter, withoutAfter, type KeyRange } from './key-range.ts';
-import type { KeySpace } from './key-space.ts';
-import { fetchPage, isSetByApplication, snapshotTooLarge, type ScanItem } from './scan.ts';
+import { instantNotHeld, PageMoment } from './page-moment.ts';
+import { fetchPage, isSetByApplication, prefixOf, type ListingSource, type ScanItem } from './scan.ts';
 
 const cursorVersion = 1;
 const headerBytes = 1 + 6;
 
-export async function readPage(
-  caller: Caller,
-  keys: KeySpace,
-  options: PageOptions & KeyRange & { readonly keysOnly?: boolean },
+type PageListing = PageOptions & KeyRange & { readonly keysOnly?: boolean };
+
+export function readPage(source: ListingSource, options: PageListing, limits: CallLimits): Promise<Page<ScanItem>> {
+  const read = (): Promise<Page<ScanItem>> => fillPage(source, options, limits);
+  return source.snapshot === undefined ? withNewSnapshots(read) : read();
+}
+
+async function fillPage(
+  { caller, keys, snapshot }: ListingSource,
+  options: PageListing,
   limits: CallLimits,
 ): Promise<Page<ScanItem>> {
   const { limit = clientLimits.pageSizeDefault, marks: mark = false } = options;
@@ -35,16 +42,25 @@ export async function readPage(
   const entries: ScanItem[] = [];
   const marks: string[] = [];
   let cursor: string | undefined;
-  // A node ends a page early at its size limit, or among expired keys.
-  do {
-    const page = await fetchPage(caller, range, { limit: limit - entries.length, isSizeFixed, cursor, mark }, limits);
-    entries.push(...page.items.map((item) => keys.stripItem(item)));
-    if (page.mark !== undefined) marks.push(page.mark);
-    cursor = page.cursor;
-  } while (cursor !== undefined && entries.length < limit && options.consistency !== 'snapshot');
+  const moment = new PageMoment(caller, prefixOf(range), options.consistency, snapshot);
+  let mayContinue: boolean;
+  try {
+    // A node ends a page early at its size limit, or among expired keys.
+    do {
+      const left = limit - entries.length;
+      const request = { limit: left, isSizeFixed, cursor, mark, ...moment.request(left) };
+      const page = await fetchPage(caller, range, request, limits);
+      entries.push(...page.items.map((item) => keys.stripItem(item)));
+      if (page.mark !== undefined) marks.push(page.mark);
+      cursor = page.cursor;
+      mayContinue = moment.take(page);
+    } while (cursor !== undefined && entries.length < limit && mayContinue);
+  } finally {
+    moment.end();
+  }
 
   const last = entries.at(-1);
-  if (cursor !== undefined && last === undefined) throw snapshotTooLarge(0);
+  if (cursor !== undefined && last === undefined) throw instantNotHeld(0);
   const next = cursor === undefined || last === undefined ? undefined : formatCursor(options, bytesOf(last.key, 'key'));
   return mark ? { entries, cursor: next, marks } : { entries, cursor: next };
 }

@@ -17,6 +17,7 @@ import { jsonText } from '../keys/json-text.ts';
 import { contentOf, withJson } from '../keys/values.ts';
 import { libraryHooks, type CommitGuard, type TxHooks } from '../library-hooks.ts';
 import type { Entry, Key, TransactionFunction, Tx, TxIncrementOptions, TxSetOptions, Value } from '../options.ts';
+import type { AttemptSnapshot } from './attempt-snapshot.ts';
 import type { ConflictRetries } from './conflict-retries.ts';
 import { IncludedCalls } from './included-calls.ts';
 import { bytesNamed, nameOf, rangeName, storedName } from './key-names.ts';
@@ -38,6 +39,7 @@ export class TransactionAttempt implements Tx {
   readonly #keys: KeySpace;
   readonly #connection: TransactionConnection;
   readonly #retries: ConflictRetries;
+  readonly #snapshot: AttemptSnapshot | undefined;
   readonly #reads = new Map<string, Promise<Entry | undefined>>();
   readonly #buffer = new WriteBuffer();
   readonly #inFlight = new ReadsInFlight();
@@ -45,7 +47,8 @@ export class TransactionAttempt implements Tx {
   #included: IncludedCalls | undefined;
   #ended = false;
 
-  constructor(keys: KeySpace, connection: TransactionConnection, retries: ConflictRetries) {
+  constructor(keys: KeySpace, connection: TransactionConnection, retries: ConflictRetries, snapshot?: AttemptSnapshot) {
+    this.#snapshot = snapshot;
     this.#keys = keys;
     this.#connection = connection;
     this.#retries = retries;
@@ -195,8 +198,11 @@ export class TransactionAttempt implements Tx {
     if (earlier !== undefined) return earlier;
     if (this.#reads.size >= operationsMax) throw tooManyKeys();
     const stored = storedName(this.#keys, name);
-    const read = this.#retries.read(stored, (limits) =>
-      this.#connection.operations.get(bytesNamed(stored), {}, limits),
+    const read = this.#retries.read(
+      stored,
+      (limits) =>
+        this.#snapshot?.get(bytesNamed(stored), limits) ??
+        this.#connection.operations.get(bytesNamed(stored), {}, limits),
     );
     this.#reads.set(name, read);
     return read;
@@ -204,8 +210,12 @@ export class TransactionAttempt implements Tx {
 
   async #fetch(whole: Listing, part: Listing, request: PageRequest): Promise<FetchedPage> {
     const keys = this.#keys;
+    const held = this.#snapshot?.held;
+    if (held !== undefined) held.isUsed = true;
+    // The commit checks the page's mark, so the page itself need not show one instant.
+    const moment = held === undefined ? { isLatest: true } : { snapshot: held.id };
     const page = await this.#retries.read(rangeName(keys, whole), (limits) =>
-      fetchPage(this.#connection.caller, keys.range(part), request, limits),
+      fetchPage(this.#connection.caller, keys.range(part), { ...request, ...moment }, limits),
     );
     return { ...page, items: page.items.map((item) => keys.stripItem(item)) };
   }

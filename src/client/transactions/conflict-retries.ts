@@ -96,6 +96,11 @@ export class ConflictRetries {
     }
   }
 
+  /** The limits of a request before the next attempt. Throws after the deadline. */
+  limitsBeforeAttempt(): CallLimits {
+    return this.#limits(0);
+  }
+
   /** Runs the application's function. */
   async run<Result>(run: () => Result | PromiseLike<Result>): Promise<Result> {
     this.#isRunning = true;

@@ -2,15 +2,16 @@
  * Optimistic transactions: a function reads keys and ranges and buffers writes, and one `txn` then compares everything that was
  * read and applies the writes.
  *
- * Safety: the function runs again only if the commit certainly was not applied. Its reads are not a snapshot, so
- * whatever it returns or throws counts only if they were all current at one moment.
+ * Safety: the function runs again only if the commit certainly was not applied. Whatever it returns or throws counts
+ * only if its reads were all current at one moment: the commit checks that, unless they came from a snapshot.
  */
 import { optionCheckers } from '../arguments/arguments.ts';
 import type { CallLimits } from '../calls/caller.ts';
 import { TransactionAttempt, type EndedAttempt, type Versions } from './attempt.ts';
+import { AttemptSnapshot } from './attempt-snapshot.ts';
 import { ConflictRetries } from './conflict-retries.ts';
 import type { TransactionConnection } from './connection.ts';
-import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
+import { FlotillaError, hasCode, invalidArgument } from '../flotilla-error.ts';
 import { contains, type KeyRange } from '../keys/key-range.ts';
 import type { KeySpace } from '../keys/key-space.ts';
 import { bytesNamed, nameOf, rangeName, storedName } from './key-names.ts';
@@ -24,6 +25,9 @@ export interface OptimisticSource {
   readonly keys: KeySpace;
   readonly commit: (transaction: Transaction, options: CallOptions) => Promise<TxnResult>;
 }
+
+/** A snapshot may have to wait for a pause of all writes. Gets and the libraries' short scans usually pass sooner. */
+const runsBeforeSnapshot = 3;
 
 export async function runOptimistic<Result>(
   source: OptimisticSource,
@@ -62,13 +66,22 @@ async function attemptUntilDone<Result>(
   isOwnFunction: boolean,
 ): Promise<Result> {
   let earlier: Versions = new Map();
+  /** The last run wrote nothing, and may starve without a snapshot. */
+  let needsSnapshot = false;
   for (let runs = 1; ; runs += 1) {
-    const attempt = new TransactionAttempt(keys, connection, retries);
+    const snapshot = needsSnapshot
+      ? await AttemptSnapshot.maybeOpen(connection.caller, keys, retries.limitsBeforeAttempt())
+      : undefined;
+    const attempt = new TransactionAttempt(keys, connection, retries, snapshot);
     const start = (): Promise<Result> => attempt.run(run);
     const [ran] = await Promise.allSettled([
       retries.run(isOwnFunction ? start : () => connection.nestedCalls.run(start)),
     ]);
-    const ended = await attempt.end();
+    const ended = await (snapshot === undefined ? attempt.end() : endOnSnapshot(attempt, snapshot));
+    if (ended === undefined) {
+      await retries.retry({ read: [], suspects: [] });
+      continue;
+    }
     const { versions, scans } = ended;
     const writes = ran.status === 'fulfilled' ? ended.writes : [];
     const compare = [...versions].map(([name, etag]) => ({ key: bytesNamed(name), etag }));
@@ -76,7 +89,8 @@ async function attemptUntilDone<Result>(
     const guards = writes.length > 0 ? attempt.guards : [];
     let verdict: ReadValidation = { isValid: guards.length === 0 || (await mayCommit(guards)) };
     // A single get is a snapshot by itself. A page is not, because it reads each partition at another moment.
-    if (verdict.isValid && (writes.length > 0 || compare.length > 1 || ranges.length > 0)) {
+    const isOneMoment = snapshot !== undefined || (compare.length <= 1 && ranges.length === 0);
+    if (verdict.isValid && (writes.length > 0 || !isOneMoment)) {
       // A commit may queue behind others, and giving up on it would leave its outcome unknown.
       const limits = retries.maybeWrite(rewritten(keys, { versions, scans, writes }), Infinity);
       const transaction = { compare, ranges, then: writes.map(asOperation) };
@@ -85,6 +99,8 @@ async function attemptUntilDone<Result>(
     if (verdict.isValid) for (const guard of guards) await guard.committed();
     if (verdict.isValid && ran.status === 'fulfilled') return ran.value;
     if (verdict.isValid && ran.status === 'rejected') throw ran.reason;
+    if (writes.length > 0) needsSnapshot = false;
+    else if ((scans.length > 0 && !isOwnFunction) || runs >= runsBeforeSnapshot) needsSnapshot = true;
     // A failed commit does not say which comparison failed, but the reads of two attempts show it.
     const changed = [...versions.keys()].filter(
       (name) => earlier.has(name) && earlier.get(name) !== versions.get(name),
@@ -95,6 +111,21 @@ async function attemptUntilDone<Result>(
     const suspects = changed.length > 0 ? changed.map(stored) : read;
     const shared = sharedPrefixes(keys, { versions, scans, writes }, runs);
     await retries.retry({ read, suspects, shared, cause: verdict.cause, markExpired: verdict.markExpired });
+  }
+}
+
+/** Undefined if the snapshot was lost. */
+async function endOnSnapshot(
+  attempt: TransactionAttempt,
+  snapshot: AttemptSnapshot,
+): Promise<EndedAttempt | undefined> {
+  try {
+    return await attempt.end();
+  } catch (error) {
+    if (hasCode(error, 'snapshot_expired')) return undefined;
+    throw error;
+  } finally {
+    void snapshot.held.release();
   }
 }
 

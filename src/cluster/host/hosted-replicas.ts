@@ -8,7 +8,7 @@ import type { LeaderRequest, StaleValue } from '../routing/requests.ts';
 import type { TransactionCommand } from '../../core/kv/commands/transaction.ts';
 import type { KeyRanges } from '../../core/kv/key-ranges.ts';
 import { ownsKey } from '../../core/kv/range-record.ts';
-import type { Dedup } from '../../core/kv/types.ts';
+import type { Dedup, StatePosition } from '../../core/kv/types.ts';
 import type { LeaseId } from '../../core/kv/leases.ts';
 import { isRestoring } from '../../core/kv/restore-record.ts';
 import type { RaftStatus, Term } from '../../core/raft/types.ts';
@@ -116,6 +116,15 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
   observe(partition: PartitionId, keys: readonly Uint8Array[]): ObservedVersions | undefined {
     try {
       return this.readable(partition)?.observe(keys);
+    } catch (error) {
+      this.#options.onFailure(error);
+      return undefined;
+    }
+  }
+
+  position(partition: PartitionId): StatePosition | undefined {
+    try {
+      return this.readable(partition)?.position();
     } catch (error) {
       this.#options.onFailure(error);
       return undefined;

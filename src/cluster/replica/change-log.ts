@@ -91,6 +91,8 @@ export type ChangesOutcome =
 export interface KeySlice {
   /** The keys that each entry changed. Undefined for one that finishes a transaction whose prepare is compacted. */
   readonly entries: readonly (readonly Uint8Array[] | undefined)[];
+  /** The expired keys that each entry removed. */
+  readonly expired: readonly (readonly Uint8Array[])[];
   /** How much of the log was decoded. */
   readonly bytes: number;
 }
@@ -158,19 +160,21 @@ export class ChangeLog {
   }
 
   /**
-   * Like `read`, but returns only the keys. It includes those whose TTL may have changed, and omits the removal of
+   * Like `read`, but returns only the keys. It includes those whose TTL may have changed, and sets apart the removal of
    * expired ones, which reads already treated as absent. Undefined if too old.
    */
   readKeys(after: ChangePoint, bytesMax: number): KeySlice | undefined {
     const entries: (readonly Uint8Array[] | undefined)[] = [];
+    const expired: (readonly Uint8Array[])[] = [];
     let bytes = 0;
     const outcome = this.#read(after, bytesMax, ({ kind, body }, changes, keptBytes) => {
       const touched = kind === EntryKind.command ? touchedKeys(body, (revision) => this.#bodyOf(revision)) : [];
       const written = changes.filter(({ type }) => type !== 'expire');
       entries.push(touched && [...written.map(({ key }) => key), ...touched]);
+      expired.push(changes.filter(({ type }) => type === 'expire').map(({ key }) => key));
       bytes += body.length + keptBytes;
     });
-    return outcome.type === 'changes' ? { entries, bytes } : undefined;
+    return outcome.type === 'changes' ? { entries, expired, bytes } : undefined;
   }
 
   /**

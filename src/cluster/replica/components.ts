@@ -37,6 +37,8 @@ import { Proposals } from './write/proposals.ts';
 import { RangeGuards } from './write/range-guards.ts';
 import { SplitAccess } from './write/split-access.ts';
 import { TransactionIds } from './write/transaction-ids.ts';
+import { keepLockedKeys, positionOf } from './read/state-position.ts';
+import type { StatePosition } from '../../core/kv/types.ts';
 import { tryFinishing, WriteHold, type HeldState } from './write/write-hold.ts';
 
 export interface Components {
@@ -67,6 +69,8 @@ export interface Components {
   readonly subscriptions: Subscriptions;
   readonly notices: CommitNotices;
   readonly writeHold: WriteHold;
+  /** Throws a StorageCorruption. */
+  readonly position: () => StatePosition;
   readonly split: SplitAccess;
   readonly range: () => RangeRecord;
   readonly ticks: Ticks;
@@ -246,7 +250,17 @@ export function createComponents(options: ReplicaOptions, wake: () => void, isSt
   const subscriptions = new Subscriptions({ appliedIndex: () => applier.state.appliedIndex, limits });
   const notices = new CommitNotices({ raft, hosts, watchedBy: options.watchedBy, wake });
   const largeValues = new LargeValues(reader, options.takeSchedulerTurn);
+  const position = (): StatePosition => positionOf(reader, point(), applier.state.logTime);
+  const openRangeView: HeldState['openRangeView'] = (bounds, amendments) => {
+    const owned = range();
+    // Safety: under a later time than the applied one, a touch in flight could revive a key that the view omits.
+    const options = { bounds, amendments, expiredBy: applier.state.logTime, hashMax: owned.moved && owned.to };
+    return { view: storage.openRangeView(partition, options), origin: outcomes.origin(), logTimeNow: logClock.now() };
+  };
   const responder = new ReadResponder({
+    position,
+    openRangeView,
+    hasExpiringKeys: () => applier.state.expiring > 0,
     outcomes,
     largeValues,
     partition,
@@ -319,17 +333,22 @@ export function createComponents(options: ReplicaOptions, wake: () => void, isSt
     hasAppliedAll: () => applier.state.appliedIndex === raft.status().lastIndex,
     capture: () => {
       const machineState = applier.state;
-      const view = storage.openView(partition);
       const commits = reader
         .transactions()
         .records()
         .filter((record) => record.type === 'commit');
-      const finish: HeldState['finish'] = (steps) => {
-        const finished = tryFinishing({ reader, state: machineState, epoch, point: point() }, steps);
-        view.amend(finished.writes);
-        return finished;
+      return {
+        point: point(),
+        range: range(),
+        machineState,
+        logTime: logClock.now(),
+        commits,
+        openView: () => storage.openView(partition),
+        openRangeView,
+        position,
+        keepLockedKeys: () => (machineState.expiring > 0 ? keepLockedKeys(reader, machineState.logTime) : []),
+        finish: (steps) => tryFinishing({ reader, state: machineState, epoch, point: point() }, steps),
       };
-      return { point: point(), range: range(), machineState, logTime: logClock.now(), view, commits, finish };
     },
     wake,
   });
@@ -363,6 +382,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void, isSt
     subscriptions,
     notices,
     writeHold,
+    position,
     split,
     range,
     ticks: new Ticks({

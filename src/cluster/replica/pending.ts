@@ -4,11 +4,12 @@ import type { TransactionCommand } from '../../core/kv/commands/transaction.ts';
 import type { KeyBounds } from '../../core/kv/key-bounds.ts';
 import type { LeaseQuery } from '../../core/kv/leases.ts';
 import type { UnchangedQuery } from '../../core/kv/range-comparisons.ts';
-import type { KeyRange } from '../../core/kv/types.ts';
+import type { KeyRange, StatePosition } from '../../core/kv/types.ts';
+import type { RangeView } from '../../core/ports/storage.ts';
 import type { LogIndex, Term } from '../../core/raft/types.ts';
 import type { Account } from '../scheduler/account.ts';
 import type { WholeRange } from './lineage.ts';
-import type { ObservedVersions } from './outcomes.ts';
+import type { ObservedVersions, Origin } from './outcomes.ts';
 
 export interface Waiting<Outcome> {
   /** Monotonic ms. The request gets a response by then in any case. */
@@ -109,11 +110,39 @@ export class PendingProposals<Outcome> {
 
 export type ReadQuery =
   | { readonly type: 'key'; readonly key: Uint8Array }
-  | ({ readonly type: 'range'; readonly range: KeyRange } & WholeRange & Tentative)
+  | ({ readonly type: 'range'; readonly range: KeyRange } & WholeRange & Tentative & Checked)
   | ({ readonly type: 'leases'; readonly query: LeaseQuery } & WholeRange & Tentative)
   | (UnchangedQuery & WholeRange)
   | CollectQuery
-  | PointQuery;
+  | PointQuery
+  | ViewQuery;
+
+export interface Checked {
+  /** Asks whether the keys of the page have changed since this state. See `RangePage.checked`. Nodes of 0.9 ignore it. */
+  readonly since?: StatePosition | undefined;
+}
+
+/** Opens a view of a range. It is never forwarded. The outcome is a `point`, unless the replica cannot serve it. */
+export interface ViewQuery extends WholeRange {
+  readonly type: 'view';
+  readonly bounds: KeyBounds;
+  /** The view is opened only if the range is as it was in this state. */
+  readonly since: StatePosition | undefined;
+  /** Called before the outcome. The receiver must close the view. */
+  readonly onResult: (result: ViewResult) => void;
+}
+
+/** `position` is the applied state. `locked`: a stalled transaction holds a key of the range. */
+export type ViewResult =
+  | { readonly type: 'opened'; readonly position: StatePosition; readonly opened: OpenedView }
+  | { readonly type: 'changed' | 'locked'; readonly position: StatePosition };
+
+export interface OpenedView {
+  readonly view: RangeView;
+  readonly origin: Origin;
+  /** Log time at the opening, in ms. It converts expiry times to wall time. */
+  readonly logTimeNow: number;
+}
 
 export interface CollectQuery {
   readonly type: 'collect';

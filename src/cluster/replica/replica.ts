@@ -7,7 +7,7 @@ import type { RestoreRecord } from '../../core/kv/restore-record.ts';
 import { revisionOf } from '../../core/kv/revision.ts';
 import type { TransactionId } from '../../core/kv/intents.ts';
 import type { LeaseId } from '../../core/kv/leases.ts';
-import type { MachineState } from '../../core/kv/types.ts';
+import type { MachineState, StatePosition } from '../../core/kv/types.ts';
 import type { LeaderHint, NodeId, PartitionId, ReplicaDescriptor } from '../../core/ports/ids.ts';
 import type { InstallOutcome, SnapshotId, SnapshotWanted, StagedSnapshot } from '../../core/ports/snapshot.ts';
 import type {
@@ -143,6 +143,12 @@ export class Replica implements Driven {
     // Safety: what a child holds before it opens was never the state of its keys.
     if (!keys.every((key) => ownsKey(this.range(), key))) return undefined;
     return observe(this.#options.storage.state(this.partition), point, keys);
+  }
+
+  /** The applied state, in any role. Undefined if the replica has stopped, or has never served its keys. Throws a StorageCorruption. */
+  position(): StatePosition | undefined {
+    const hasState = !this.isStopped && this.machineState().appliedIndex > 0 && this.range().isOpen;
+    return hasState ? this.#parts.position() : undefined;
   }
 
   /** See `RaftCore.changeConfiguration`. */

@@ -6,7 +6,7 @@ import type { LeaderHint, PartitionId } from '../../core/ports/ids.ts';
 import type { Moved, Origin, ReplicaOutcome } from '../replica/outcomes.ts';
 import type { PeerStamp } from '../stamps/confirmers.ts';
 import type { Lineage, WholeRange } from '../replica/lineage.ts';
-import type { CollectQuery, PointQuery, Tentative } from '../replica/pending.ts';
+import type { Checked, CollectQuery, PointQuery, Tentative } from '../replica/pending.ts';
 import type { RangeCondition } from '../replica/write/range-guards.ts';
 import type { Account } from '../scheduler/account.ts';
 
@@ -17,7 +17,8 @@ export type KvRequest =
   /** Reads one partition's share of a key range. Keys are placed by hash, so every partition may have a share. */
   | ({ readonly type: 'range'; readonly partition: PartitionId; readonly range: KeyRange } & LockWait &
       WholeRange &
-      Tentative)
+      Tentative &
+      Checked)
   /** Asks for a log position at or after every write that was acknowledged before this request. */
   | (PointQuery & { readonly partition: PartitionId })
   /** Compares key ranges with their state at earlier positions. The outcome is a `point` with a verdict. */

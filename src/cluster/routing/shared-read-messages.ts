@@ -7,6 +7,7 @@ import type { PartitionMap } from '../map/partition-map.ts';
 import { decodeAccount, encodeAccount, type Account } from '../scheduler/account.ts';
 import { decodeOutcome, encodeForward, encodeOutcome, forwardRpc } from './forwarding.ts';
 import type { KvOutcome, LeaderRequest } from './requests.ts';
+import { decodeChecked, decodePosition, encodeChecked, encodePosition } from './state-positions.ts';
 
 export type ReadRequest = Exclude<LeaderRequest, { readonly type: 'write' }>;
 
@@ -40,11 +41,12 @@ export function readManyRpc(
     name: 'read.many',
     encodeRequest: ({ reads, account, ...request }) => ({
       reads: encodeReads(reads),
+      ...encodeSince(reads),
       ...request,
       ...(account && { account: encodeAccount(account) }),
     }),
     decodeRequest(payload) {
-      const { reads: runs, termStamp, remainingMs, bytesMax, account } = fieldsOf(payload);
+      const { reads: runs, termStamp, remainingMs, bytesMax, account, since } = fieldsOf(payload);
       if (!Array.isArray(runs) || !isCount(termStamp) || !isCount(remainingMs) || !isCount(bytesMax)) return undefined;
       const reads: ReadRequest[] = [];
       for (const run of runs) {
@@ -58,7 +60,8 @@ export function readManyRpc(
           reads.push({ ...read, partition });
         }
       }
-      return { reads, termStamp, remainingMs, bytesMax, account: decodeAccount(account) };
+      const checked = Array.isArray(since) ? reads.map((read, at) => withSince(read, since[at])) : reads;
+      return { reads: checked, termStamp, remainingMs, bytesMax, account: decodeAccount(account) };
     },
     encodeResponse: ({ nodeId, outcomes, termStamp }) => ({ nodeId, outcomes: outcomes.map(encodeShared), termStamp }),
     decodeResponse(payload, { reads }) {
@@ -71,13 +74,14 @@ export function readManyRpc(
   };
 }
 
-/** Most pages of a short listing are empty. Such a page is sent as its term, its log time, and its position if any. */
+/** Most pages of a short listing are empty. Such a page is sent as its term, its log time, and its position or check. */
 function encodeShared(outcome: KvOutcome | undefined): unknown {
   if (outcome === undefined) return null;
   if (outcome.type !== 'values') return encodeOutcome(outcome);
   const { origin, logTime, page } = outcome;
-  const { values, counted = values.length, moreAfter, lockedAt, point } = page;
+  const { values, counted = values.length, moreAfter, lockedAt, point, checked } = page;
   if (counted > 0 || moreAfter !== undefined || lockedAt !== undefined) return encodeOutcome(outcome);
+  if (checked !== undefined) return point ? encodeOutcome(outcome) : [origin.term, logTime, encodeChecked(checked)];
   return point === undefined ? [origin.term, logTime] : [origin.term, logTime, point.generation, point.index];
 }
 
@@ -88,7 +92,7 @@ function decodeShared(encoded: unknown, read: ReadRequest, nodeId: NodeId): KvOu
   const page =
     isCount(generation) && isCount(index)
       ? { values: [], moreAfter: undefined, point: { generation, index } }
-      : { values: [], moreAfter: undefined };
+      : { values: [], moreAfter: undefined, checked: decodeChecked(generation) };
   return { type: 'values', origin: { partition: read.partition, term, nodeId }, page, logTime };
 }
 
@@ -103,9 +107,19 @@ function encodeReads(reads: readonly ReadRequest[]): Fields[] {
   return runs.map(({ request, repeatIn }) => ({ repeatIn, ...encodeForward({ request, hops: 1, remainingMs: 0 }) }));
 }
 
+/** The `since` of each read is sent apart, because it would otherwise end every run. */
+function encodeSince(reads: readonly ReadRequest[]): Fields {
+  const since = reads.map((read) => (read.type === 'range' && read.since ? encodePosition(read.since) : null));
+  return since.some((one) => one !== null) ? { since } : {};
+}
+
+function withSince(read: ReadRequest, encoded: unknown): ReadRequest {
+  return read.type === 'range' ? { ...read, since: decodePosition(encoded) } : read;
+}
+
 function isRepeat(read: object, first: object): boolean {
   const [one, other] = [read as Fields, first as Fields];
-  for (const name in one) if (name !== 'partition' && one[name] !== other[name]) return false;
+  for (const name in one) if (name !== 'partition' && name !== 'since' && one[name] !== other[name]) return false;
   for (const name in other) if (!(name in one)) return false;
   return true;
 }

@@ -128,10 +128,7 @@ interface Pause {
 /** It ends by itself after `pauseMs`, when the parent or the child loses its leader, and at once during a backup's hold. */
 function pauseWrites({ leadership, ports }: Parent, child: PartitionId, pauseMs: number, onEnd: () => void): Pause {
   const { promise: applied, resolve: settle } = Promise.withResolvers<boolean>();
-  const resume = leadership.replica.writeHold.begin((held) => {
-    held?.view.close();
-    settle(held !== undefined);
-  });
+  const resume = leadership.replica.writeHold.begin((held) => settle(held !== undefined));
   let isOver = false;
   const end = (): void => {
     isOver = true;

@@ -13,6 +13,15 @@ export function overlap(one: KeyBounds, other: KeyBounds): boolean {
   return startsBefore(one, other) && startsBefore(other, one);
 }
 
+export function isKeyWithin(key: Uint8Array, { from, to }: KeyBounds): boolean {
+  return Buffer.compare(key, from) >= 0 && (to === undefined || Buffer.compare(key, to) < 0);
+}
+
+export function isWithin({ from, to }: KeyBounds, outer: KeyBounds): boolean {
+  const endsWithin = outer.to === undefined || (to !== undefined && Buffer.compare(to, outer.to) <= 0);
+  return endsWithin && Buffer.compare(from, outer.from) >= 0;
+}
+
 /** A few ranges that contain every locked key. With many locks, they contain other keys too. */
 export function lockedRanges(table: Pick<ReadonlyTransactionTable, 'locks'>): KeyBounds[] {
   const names = Array.from(table.locks(), ([name]) => name).sort();

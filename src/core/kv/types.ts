@@ -111,6 +111,14 @@ export interface KeyValue {
   readonly valueBytes?: number | undefined;
 }
 
+/** One committed state of a partition. */
+export interface StatePosition {
+  readonly generation: number;
+  readonly index: number;
+  /** Log time in ms. In this state, every key whose TTL ended by then has expired. */
+  readonly logTime: number;
+}
+
 /** A part of a range, in the order of reading. */
 export interface RangePage {
   readonly values: readonly KeyValue[];
@@ -122,6 +130,8 @@ export interface RangePage {
   readonly counted?: number | undefined;
   /** With `reportsPoint`: the partition's generation, and the applied index whose state the page shows exactly. */
   readonly point?: { readonly generation: number; readonly index: number } | undefined;
+  /** For a read with `since`: the state that the page shows, and whether its keys have been the same since then. */
+  readonly checked?: (StatePosition & { readonly isUnchanged: boolean }) | undefined;
 }
 
 /** Identifies a command across retries: the idempotency key, followed by the position in a batch. */

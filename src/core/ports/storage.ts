@@ -202,6 +202,28 @@ export interface StateView {
   close(): void;
 }
 
+export interface RangeViewOptions {
+  readonly bounds: Pick<KeyRange, 'from' | 'to'>;
+  /** See `ValueRange`. */
+  readonly expiredBy: number;
+  readonly hashMax: number | undefined;
+  /** The view shows these writes, although the state lacks them. */
+  readonly amendments?: readonly StateWrite[] | undefined;
+}
+
+/** A range of one partition's applied state when the view was opened. Read only within its bounds. */
+export interface RangeView {
+  /** No entry up to this applied index has changed the range since. */
+  readonly unchangedThrough: number;
+  /** Set once the view holds a database snapshot, which retains the node's overwritten data: the memory that it takes. */
+  readonly pinnedBytes: number | undefined;
+  /** Rejects like `Storage.values`, and once the view is closed. */
+  values(range: Omit<ValueRange, 'expiredBy' | 'hashMax'>): Promise<ValuePage>;
+  /** The value is marked if it is leased. Throws a StorageCorruption, and once the view is closed. */
+  lookUp(key: Uint8Array): KeyValue | undefined;
+  close(): void;
+}
+
 /** Waits until a partition's durable state is at exactly one applied index. */
 export interface StateBarrier {
   /**
@@ -367,6 +389,8 @@ export interface Storage {
   openSnapshot(partition: PartitionId): StateSnapshot;
   /** The view stays readable even if the replica is destroyed or installs a snapshot. */
   openView(partition: PartitionId): StateView;
+  /** Likewise. It costs next to nothing while its range is unchanged. Close it before the storage. */
+  openRangeView(partition: PartitionId, options: RangeViewOptions): RangeView;
   /**
    * Opens the state at exactly `index` for a digest, now or once that index is reached. Returns undefined if the state
    * is already beyond it. Each partition can have one barrier at a time.

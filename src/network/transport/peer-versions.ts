@@ -38,6 +38,7 @@ export class PeerVersions {
   readonly #ports: PeerVersionsPorts;
   /** Each node's latest response to a probe. */
   readonly #responses = new Map<NodeId, Hello>();
+  readonly #previousRelease = new Set<NodeId>();
   readonly #probes = new Map<string, Promise<unknown>>();
 
   constructor(ports: PeerVersionsPorts) {
@@ -47,6 +48,16 @@ export class PeerVersions {
   /** False while the version of the sender is unknown. */
   isSupported(hello: Hello): boolean {
     return !hello.mayBeTooOld || this.#ports.acceptsAnyVersion || this.#responseOf(hello)?.isProbe === true;
+  }
+
+  /** Call it when a connection to a supported peer is up. */
+  connected({ nodeId, mayBeTooOld }: Hello): void {
+    if (mayBeTooOld) this.#previousRelease.add(nodeId);
+    else this.#previousRelease.delete(nodeId);
+  }
+
+  runsPreviousRelease(peer: NodeId): boolean {
+    return this.#previousRelease.has(peer);
   }
 
   /** The reason to refuse the sender, once a probe has shown that it is too old. */

@@ -14,6 +14,7 @@ export const ndjson = 'application/x-ndjson';
 
 /** The same delay as the `Retry-After` that other clients get. */
 const refusalRetryMs = 1000;
+const snapshotUrl = /^\/v1\/(?:kv|count|snapshots(?:\/renew|\/get)?)\?/;
 const watchUrl = /^\/v1\/watch\/?(\?|$)/;
 
 /**
@@ -24,9 +25,10 @@ export function cursorAllowanceBytes(partitions: number): number {
   return 2 * cursorLengthMax(partitions);
 }
 
-/** The `from` of a watch, the `since` of a backup, or ''. It does not count against `limits.urlBytesMax`. */
+/** The `from` of a watch, the `since` of a backup, a snapshot's id, or ''. It does not count against `limits.urlBytesMax`. */
 export function cursorInUrl(url: string): string {
   if (/^\/v1\/backup\/?\?/.test(url)) return /[?&]since=([\w-]+)(?:&|$)/.exec(url)?.[1] ?? '';
+  if (snapshotUrl.test(url)) return /[?&](?:snapshot=|cursor=[\w.-]+(?:~|%7E))([\w-]+)(?:&|$)/.exec(url)?.[1] ?? '';
   return watchUrl.test(url) ? (/[?&]from=([\w-]+)(?:&|$)/.exec(url)?.[1] ?? '') : '';
 }
 

@@ -3,6 +3,7 @@ import { Counter, Gauge, type Registry } from 'prom-client';
 import { authGauges } from './auth-gauges.ts';
 import { backupGauges } from './backup-gauges.ts';
 import { changeGauges } from './change-gauges.ts';
+import { instantGauges } from './instant-gauges.ts';
 import type { NodeReadings } from './ports.ts';
 import { restoreMetrics } from './restore-metrics.ts';
 import { schedulerGauges } from './scheduler-gauges.ts';
@@ -158,6 +159,7 @@ export class NodeGauges {
       transactionGauges(registry),
       authGauges(registry),
       backupGauges(registry),
+      instantGauges(registry),
       peers(registry),
       total(
         'peer_sent_messages',

@@ -14,6 +14,7 @@ export type OperationLabel =
   | 'delete'
   | 'scan'
   | 'count'
+  | 'snapshot'
   | 'delete_prefix'
   | 'batch'
   | 'batches'
@@ -133,6 +134,15 @@ export interface NodeReadings extends GroupReadings {
     readonly storedAt: number;
     readonly isContinuousRequested: boolean;
     readonly open: number;
+  };
+  readonly instantReads: {
+    /** By the way in which they were found. */
+    readonly instants: Readonly<Record<string, number>>;
+    readonly expiredReads: number;
+    readonly openViews: number;
+    /** By the limit that closed them. */
+    readonly closed: Readonly<Record<string, number>>;
+    readonly cuts: { readonly taken: number; readonly failed: number; readonly pausedMs: number };
   };
   readonly sentToPeers: { readonly messages: number; readonly writes: number; readonly bytes: number };
   readonly peers: readonly PeerReading[];

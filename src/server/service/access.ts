@@ -58,6 +58,10 @@ export interface KeyAccess {
   check(principal: Principal, permission: Permission, action: string): Refusal | undefined;
   /** Like `check`, without the audit log. */
   holds(principal: Principal, permission: Permission): boolean;
+  /** A snapshot shows nothing by itself, so this needs only one readable key in `bounds`, or the backup role. */
+  authorizeSnapshot(principal: Principal, bounds: AccessBounds): Refusal | undefined;
+  /** Whether only its backup role lets the principal list these keys of a snapshot. If so, the read is audited. */
+  listsAsBackup(principal: Principal, bounds: AccessBounds): boolean;
   /** Calls `recheck` whenever a decision may have changed, until the returned function is called. */
   onChange(recheck: () => void): () => void;
 }
@@ -67,5 +71,7 @@ export const allowAll: KeyAccess = {
   authorize: () => undefined,
   check: () => undefined,
   holds: () => true,
+  authorizeSnapshot: () => undefined,
+  listsAsBackup: () => false,
   onChange: () => () => undefined,
 };

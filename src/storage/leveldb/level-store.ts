@@ -21,8 +21,8 @@ export interface LevelStore {
   readonly checked: CheckedTables;
   /** Returns the space of the records that were deleted from a partition in bulk. */
   reclaim(partition: PartitionId): void;
-  /** While the disk is low, the space of deleted records is reclaimed. */
-  saveSpace(isLow: boolean): void;
+  /** While the disk is low, the space of deleted records is reclaimed. See `SpaceReclaimer.setDiskLow`. */
+  saveSpace(isLow: boolean, viewsClosed?: () => Promise<void>): void;
 }
 
 /** Rejects with a DataDirectoryError or a StorageCorruption. Never creates a database over the remains of another. */
@@ -50,9 +50,9 @@ export async function openLevelStore(options: LevelStoreOptions): Promise<LevelS
     database: { ...tombstones.observing(space.observing(level)), close },
     checked,
     reclaim: (partition) => schedule.request(partition),
-    saveSpace(isLow) {
+    saveSpace(isLow, viewsClosed) {
       if (isLow) space.requestFullPass();
-      space.setDiskLow(isLow);
+      space.setDiskLow(isLow, viewsClosed);
     },
   };
 }

@@ -5,6 +5,9 @@
  * The ranges deleted during this run are compacted first. Overwrites and the deletes of earlier runs are not tracked,
  * so a pass over all keys follows. A few tables are compacted at a time, because LevelDB's own compactions wait
  * meanwhile and each needs free space for its output. After a round it rests several times as long as the round took.
+ *
+ * A compaction keeps the records that a reader's view can still see, and each range is compacted only once. So a round
+ * first waits for the views that are older than its deletes. On a low disk, the node closes those within seconds.
  */
 import type { StorageConfig } from '../../config/config.ts';
 import type { Clock } from '../../base/clock.ts';
@@ -55,7 +58,9 @@ export class SpaceReclaimer {
   #isLow = false;
   #stopped = false;
   #cancel: () => void = () => undefined;
-  #round: Promise<void> | undefined;
+  #viewsClosed: () => Promise<void> = () => Promise.resolve();
+  #isInRound = false;
+  #compacting: Promise<unknown> | undefined;
 
   constructor(options: SpaceReclaimerOptions) {
     this.#options = options;
@@ -66,7 +71,9 @@ export class SpaceReclaimer {
     return { ...database, batch: () => this.#observeBatch(database.batch()) };
   }
 
-  setDiskLow(isLow: boolean): void {
+  /** `viewsClosed` resolves when the views that are open at its call have been closed. */
+  setDiskLow(isLow: boolean, viewsClosed = this.#viewsClosed): void {
+    this.#viewsClosed = viewsClosed;
     this.#isLow = isLow;
     this.#cancel();
     if (isLow) this.#plan(this.#options.config.spaceCheckMs);
@@ -81,7 +88,7 @@ export class SpaceReclaimer {
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#cancel();
-    await this.#round;
+    await Promise.allSettled([this.#compacting]);
   }
 
   /** Records the deleted ranges only after the write, because an earlier compaction would drop nothing. */
@@ -111,22 +118,28 @@ export class SpaceReclaimer {
     this.#cancel();
     this.#cancel = this.#options.after(delayMs, () => {
       // A round from an earlier period of low space may still be running.
-      this.#round ??= this.#compactAll().then(
-        (tookMs) => {
-          this.#round = undefined;
-          this.#plan(Math.max(this.#options.config.spaceCheckMs, restFactor * tookMs));
-        },
-        (error: unknown) => this.#options.onFailure(error),
-      );
+      if (!this.#isInRound) this.#runRound().catch(this.#options.onFailure);
     });
   }
 
+  async #runRound(): Promise<void> {
+    this.#isInRound = true;
+    const deleted = [...this.#deleted.values()];
+    this.#deleted.clear();
+    await this.#viewsClosed();
+    if (this.#stopped) return;
+    const compacting = this.#compactAll(deleted);
+    this.#compacting = compacting;
+    const tookMs = await compacting;
+    this.#isInRound = false;
+    this.#plan(Math.max(this.#options.config.spaceCheckMs, restFactor * tookMs));
+  }
+
   /** Resolves to the duration in ms. */
-  async #compactAll(): Promise<number> {
+  async #compactAll(deleted: readonly DeletedRange[]): Promise<number> {
     const { nowMs } = this.#options;
     const startedAt = nowMs();
-    for (const [space, range] of [...this.#deleted]) {
-      this.#deleted.delete(space);
+    for (const range of deleted) {
       const keys = { from: Buffer.from(range.from, 'latin1'), to: Buffer.from(range.to, 'latin1') };
       const keyBytes = Math.max(range.from.length, range.to.length);
       const stoppedAt = await this.#compact({ ...keys, keyBytes, isHalf: false });

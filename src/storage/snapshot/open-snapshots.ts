@@ -1,6 +1,6 @@
 import type { Clock } from '../../base/clock.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
-import type { StateReading, StateSnapshot, StateView } from '../../core/ports/storage.ts';
+import type { StateReading, StateSnapshot } from '../../core/ports/storage.ts';
 import type { StorageCorruption } from '../corruption.ts';
 import type { StateDatabase } from '../database.ts';
 import { DurableReading } from '../state/state-reading.ts';
@@ -15,6 +15,7 @@ export class OpenSnapshots {
   readonly #open = new Set<{ close(): void }>();
   /** Closed snapshots that a read is still using. */
   readonly #closing = new Set<Promise<void>>();
+  readonly #rangeViews = new Set<Promise<undefined>>();
   #isClosing = false;
 
   readonly #onCorruption: (error: StorageCorruption) => void;
@@ -41,8 +42,28 @@ export class OpenSnapshots {
     return this.#openReader(partition, (options) => new DurableReading(options));
   }
 
-  openView(staged: StagedState): StateView {
+  openView(staged: StagedState): OverlaidView {
     return this.#openReader(staged.place.partition, (options) => new OverlaidView(options, staged));
+  }
+
+  /** Like `openView`, for a view that `rangeViewsClosed` waits for. */
+  pinRangeView(staged: StagedState): OverlaidView {
+    const { promise: released, resolve } = Promise.withResolvers<undefined>();
+    const view = this.#openReader(staged.place.partition, (options) => {
+      const onClose = (closed: Promise<void>): void => {
+        options.onClose(closed);
+        this.#rangeViews.delete(released);
+        resolve(closed.then(() => undefined));
+      };
+      return new OverlaidView({ ...options, onClose }, staged);
+    });
+    this.#rangeViews.add(released);
+    return view;
+  }
+
+  /** Resolves when the range views that are pinned now have released their database snapshots. */
+  async rangeViewsClosed(): Promise<void> {
+    await Promise.all(this.#rangeViews);
   }
 
   async close(): Promise<void> {

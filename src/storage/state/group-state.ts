@@ -48,6 +48,8 @@ import { loadTransactions } from '../system-tables/transactions.ts';
 import type { GroupKeys } from './group-keys.ts';
 import { GroupValues, isValueWrite, valueWriteBytes, type StagedValues, type ValueCaches } from './group-values.ts';
 import { ChangeRecordStore } from './change-records.ts';
+import type { NameBounds } from './overlay.ts';
+import { UnpinnedViews } from './range-views.ts';
 import { Shrinkage } from './shrinkage.ts';
 import type { StateHeaders } from './state-headers.ts';
 import type { StagedState } from './state-view.ts';
@@ -85,6 +87,7 @@ export interface SharedState extends ValueCaches {
  */
 export class GroupState implements StateReader {
   readonly partition: PartitionId;
+  readonly views = new UnpinnedViews();
   readonly #database: StateDatabase;
   readonly #values: GroupValues;
   readonly #tables: GroupTables;
@@ -200,11 +203,19 @@ export class GroupState implements StateReader {
     }
   }
 
-  staged(): StagedState {
+  /** The key's record, marked if it is leased. Includes an expired one. */
+  lookUp(key: Uint8Array): KeyValue | undefined {
+    const record = this.get(key);
+    if (record === undefined) return undefined;
+    const isLeased = this.leaseCount() > 0 && this.attachment(key)?.revision === record.revision;
+    return { key, record, leased: isLeased || undefined };
+  }
+
+  staged(bounds: NameBounds): StagedState {
     return {
       place: { partition: this.partition, area: this.#area },
-      values: this.#values.staged(),
-      rows: this.#tables.staged(),
+      values: this.#values.staged(bounds),
+      attachments: this.#tables.staged(attachmentTable, bounds),
       hasLeases: this.leaseCount() > 0,
       cachedHeader: (key) => this.#values.cachedHeader(key),
     };
@@ -271,6 +282,7 @@ export class GroupState implements StateReader {
     machineState: MachineState,
     { configuration, kept, logStart }: EntryExtras,
   ): StagedChange {
+    this.views.beforeWrites(writes);
     let overlayKeys: string[] = emptyList();
     let rowWrites: RowWrite[] = emptyList();
     let bytes = 4 * recordOverheadBytes + (configuration?.body.length ?? 0) + (kept?.length ?? 0);
@@ -354,6 +366,7 @@ export class GroupState implements StateReader {
    * the area they were staged for, which stays live on disk until `encodeInstalled`.
    */
   install({ machineState, area, configuration }: StagedSnapshotRecord): void {
+    this.views.pinAll();
     this.#values.install(area);
     this.#restoreRecord = undefined;
     this.#rangeRecord = undefined;

@@ -13,7 +13,8 @@ import type { CountsBudget } from './counts-budget.ts';
 import { GroupKeys, type KeyUpkeep } from './group-keys.ts';
 import { headerOf, type HeaderCache, type CachedHeader } from './header-cache.ts';
 import { KeyIndex, type KeyIndexBudget } from './key-index.ts';
-import { keyOfOverlay, overlayKey, type Overlay } from './overlay.ts';
+import { stagedWithin } from './named-ranges.ts';
+import { keyOfOverlay, overlayKey, type NameBounds, type Overlay } from './overlay.ts';
 import type { StatePrefetcher } from './prefetcher.ts';
 import type { StagedValue } from './range-read.ts';
 import { readTimeOrder, type TimeOrder } from './time-order.ts';
@@ -149,9 +150,9 @@ export class GroupValues {
     return readValues({ database, partition, area, index, keys, isCold, cache, overlay, reader: this }, range);
   }
 
-  /** A copy of the overlay. */
-  staged(): StagedValue[] {
-    return [...(this.#overlay ?? [])].map(([name, { record }]) => [keyOfOverlay(name), record]);
+  /** A copy of a part of the overlay. */
+  staged(bounds: NameBounds): StagedValue[] {
+    return stagedWithin(this.#overlay, bounds);
   }
 
   expiringKeys(range: TimeRange): Promise<readonly ExpiringKey[]> {

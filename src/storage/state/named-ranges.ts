@@ -2,15 +2,20 @@
 import type { ValueRecord } from '../../core/kv/types.ts';
 import type { ValueRange } from '../../core/ports/storage.ts';
 import { afterAllNames, type NameRange } from './key-index.ts';
-import { keyOfOverlay, overlayKey, type Overlay } from './overlay.ts';
+import { keyOfOverlay, overlayKey, type NameBounds, type Overlay } from './overlay.ts';
 import type { StagedValue } from './range-read.ts';
 
-export function namesOf({ from, to, reverse }: ValueRange): NameRange {
-  return { from: overlayKey(from), to: to === undefined ? afterAllNames : overlayKey(to), reverse };
+export function boundsOf({ from, to }: Pick<ValueRange, 'from' | 'to'>): NameBounds {
+  return { from: overlayKey(from), to: to === undefined ? afterAllNames : overlayKey(to) };
+}
+
+export function namesOf(range: ValueRange): NameRange {
+  const { from, to } = boundsOf(range);
+  return { from, to, reverse: range.reverse };
 }
 
 /** Compares the names first, because under heavy writes the overlay is far larger than a page. */
-export function stagedWithin(overlay: Overlay<ValueRecord> | undefined, { from, to }: NameRange): StagedValue[] {
+export function stagedWithin(overlay: Overlay<ValueRecord> | undefined, { from, to }: NameBounds): StagedValue[] {
   const within: StagedValue[] = [];
   overlay?.forEach(({ record }, name) => {
     if (name >= from && name < to) within.push([keyOfOverlay(name), record]);

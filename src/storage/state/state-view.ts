@@ -1,12 +1,13 @@
 import { asBuffer } from '../../base/bytes.ts';
-import type { KeyRange, KeyValue, RangePage, RecordHeader, StateWrite, ValueRecord } from '../../core/kv/types.ts';
-import type { StateView } from '../../core/ports/storage.ts';
+import type { Attachment } from '../../core/kv/leases.ts';
+import type { KeyRange, KeyValue, RecordHeader, StateWrite, ValueRecord } from '../../core/kv/types.ts';
+import type { StateView, ValuePage, ValueRange } from '../../core/ports/storage.ts';
 import { StorageCorruption } from '../corruption.ts';
 import { namedKey, valueKey, type PartitionArea } from '../format/keys.ts';
-import { decodeValue } from '../format/value-record.ts';
+import { decodeValue, valueRecordBytes } from '../format/value-record.ts';
 import type { SnapshotReaderOptions } from '../snapshot/reader-options.ts';
 import { attachmentTable } from '../system-tables/leases.ts';
-import { decodeRow, type SystemTable } from '../system-tables/system-table.ts';
+import { decodeRow } from '../system-tables/system-table.ts';
 import { overlayKey, type Overlay } from './overlay.ts';
 import { readRange, type StagedValue } from './range-read.ts';
 
@@ -14,7 +15,7 @@ import { readRange, type StagedValue } from './range-read.ts';
 export interface StagedState {
   readonly place: PartitionArea;
   readonly values: readonly StagedValue[];
-  readonly rows: ReadonlyMap<SystemTable, Overlay<unknown>>;
+  readonly attachments: Overlay<Attachment>;
   readonly hasLeases: boolean;
   /** Unlike the rest, this shows the key's version at the time of the call. Undefined if it is not in memory. */
   readonly cachedHeader: (key: Uint8Array) => Omit<RecordHeader, 'valueBytes'> | undefined;
@@ -36,19 +37,19 @@ export class OverlaidView implements StateView {
     this.#staged = staged;
   }
 
-  values(range: KeyRange): Promise<RangePage> {
+  values(range: KeyRange | ValueRange): Promise<ValuePage> {
     const { place, values } = this.#staged;
     const source = { database: this.#options.snapshot, ...place, staged: values };
-    return this.#read(() => readRange(source, { ...range, expiredBy: 0, expiredMax: 1 }));
+    return this.#read(() => readRange(source, { expiredBy: 0, expiredMax: 1, ...range }));
   }
 
   leased(values: readonly KeyValue[]): Promise<ReadonlySet<KeyValue>> {
     return this.#read(async () => {
       const leased = new Set<KeyValue>();
       const [first, last] = [values[0], values.at(-1)];
-      if (first === undefined || last === undefined) return leased;
+      if (first === undefined || last === undefined || !this.#staged.hasLeases) return leased;
       let byName: ReadonlyMap<string, KeyValue> | undefined;
-      await this.#forEachRow(attachmentTable, { first: first.key, last: last.key }, (name, { revision }) => {
+      await this.#forEachAttachment({ first: first.key, last: last.key }, (name, { revision }) => {
         byName ??= new Map(values.map((one) => [overlayKey(one.key), one]));
         const value = byName.get(name);
         // A row of another revision is left over from a value that has been replaced since.
@@ -63,31 +64,38 @@ export class OverlaidView implements StateView {
       const found: (KeyValue | undefined)[] = [];
       let bytes = 0;
       for (const key of keys) {
-        const record = this.#valueOf(key);
-        bytes += key.length + (record?.value.length ?? 0);
+        const value = this.get(key);
+        bytes += key.length + (value?.record.value.length ?? 0);
         if (bytes > bytesMax && found.length > 0) break;
-        const attachment = record && this.#staged.hasLeases ? this.#rowOf(attachmentTable, key) : undefined;
-        const isLeased = attachment !== undefined && attachment.revision === record?.revision;
-        found.push(record && { key, record, leased: isLeased || undefined });
+        found.push(value);
       }
       return found;
     });
   }
 
+  /** Includes an expired key. The view must be open. Throws a StorageCorruption. */
+  get(key: Uint8Array): KeyValue | undefined {
+    const record = this.#valueOf(key);
+    if (record === undefined) return undefined;
+    const isLeased = this.#staged.hasLeases && this.#attachmentOf(key)?.revision === record.revision;
+    return { key, record, leased: isLeased || undefined };
+  }
+
+  /** About the memory that the staged values take. */
+  stagedBytes(): number {
+    return this.#staged.values.reduce((bytes, [key, record]) => bytes + valueRecordBytes(key, record), 0);
+  }
+
   amend(writes: readonly StateWrite[]): void {
-    const { values, rows } = this.#staged;
+    const { values } = this.#staged;
     const byName = new Map(values.map((value) => [overlayKey(value[0]), value]));
-    const attachments: Overlay<unknown> = new Map(rows.get(attachmentTable));
+    const attachments = new Map(this.#staged.attachments);
     for (const write of writes) {
       if (write.type === 'attachment') attachments.set(overlayKey(write.key), { ordinal: 0, record: write.attachment });
       if (write.type !== 'put' && write.type !== 'delete') continue;
       byName.set(overlayKey(write.key), [asBuffer(write.key), write.type === 'put' ? write.record : undefined]);
     }
-    this.#staged = {
-      ...this.#staged,
-      values: [...byName.values()],
-      rows: new Map(rows).set(attachmentTable, attachments),
-    };
+    this.#staged = { ...this.#staged, values: [...byName.values()], attachments };
   }
 
   close(): void {
@@ -114,25 +122,24 @@ export class OverlaidView implements StateView {
     return stored && decodeValue(storedKey, stored);
   }
 
-  #rowOf<Row>(table: SystemTable<Row>, name: Uint8Array): Row | undefined {
-    const { place, rows } = this.#staged;
-    const staged = (rows.get(table) as Overlay<Row> | undefined)?.get(overlayKey(name));
+  #attachmentOf(key: Uint8Array): Attachment | undefined {
+    const { place, attachments } = this.#staged;
+    const staged = attachments.get(overlayKey(key));
     if (staged !== undefined) return staged.record;
-    const storedKey = namedKey(place, table.prefix, name);
+    const storedKey = namedKey(place, attachmentTable.prefix, key);
     const stored = this.#options.snapshot.get(storedKey);
-    return stored && decodeRow(table, storedKey, stored);
+    return stored && decodeRow(attachmentTable, storedKey, stored);
   }
 
-  /** Visits a system table's rows with names from `first` through `last`, in no order. `name` is an overlay key. */
-  async #forEachRow<Row>(
-    table: SystemTable<Row>,
+  /** Visits the attachments of the keys from `first` through `last`, in no order. `name` is an overlay key. */
+  async #forEachAttachment(
     { first, last }: { readonly first: Uint8Array; readonly last: Uint8Array },
-    visit: (name: string, row: Row) => void,
+    visit: (name: string, row: Attachment) => void,
   ): Promise<void> {
-    const { place, rows } = this.#staged;
-    const staged = rows.get(table) as Overlay<Row> | undefined;
+    const { place, attachments: staged } = this.#staged;
+    const table = attachmentTable;
     const [firstName, lastName] = [overlayKey(first), overlayKey(last)];
-    for (const [name, { record }] of staged ?? []) {
+    for (const [name, { record }] of staged) {
       if (record !== undefined && name >= firstName && name <= lastName) visit(name, record);
     }
     const range = { from: namedKey(place, table.prefix, first), to: namedKey(place, table.prefix, last) };
@@ -140,7 +147,7 @@ export class OverlaidView implements StateView {
     for await (const chunk of this.#options.snapshot.scanChunks(range)) {
       for (const [key, value] of chunk) {
         const name = overlayKey(key.subarray(nameAt));
-        if (staged?.has(name) !== true) visit(name, decodeRow(table, key, value));
+        if (!staged.has(name)) visit(name, decodeRow(table, key, value));
       }
     }
   }

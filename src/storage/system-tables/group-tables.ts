@@ -5,7 +5,7 @@ import { namedKey, namedKeyBytes, timedKey, type PartitionArea } from '../format
 import type { AreaCounts } from '../format/record-family.ts';
 import { putRecord } from '../format/sealing.ts';
 import { afterAllNames } from '../state/key-index.ts';
-import { keyOfOverlay, overlayKey, type Overlay, type OverlayRecord } from '../state/overlay.ts';
+import { keyOfOverlay, overlayKey, type NameBounds, type Overlay, type OverlayRecord } from '../state/overlay.ts';
 import { readTimeOrder, type TimeOrder } from '../state/time-order.ts';
 import { RecentRows } from './recent-rows.ts';
 import {
@@ -119,9 +119,10 @@ export class GroupTables {
     return { rows, next };
   }
 
-  /** A copy of the overlays. */
-  staged(): ReadonlyMap<SystemTable, Overlay<unknown>> {
-    return new Map([...(this.#overlays ?? [])].map(([table, overlay]) => [table, new Map(overlay)]));
+  /** A copy of a part of a table's overlay. */
+  staged<Row>(table: SystemTable<Row>, { from, to }: NameBounds): Overlay<Row> {
+    const overlay = this.#overlays?.get(table) as Overlay<Row> | undefined;
+    return new Map(overlay?.entries().filter(([name]) => name >= from && name < to));
   }
 
   /** `counts` are those after the change. */

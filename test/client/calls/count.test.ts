@@ -147,7 +147,7 @@ describe('store.count', () => {
     expect(counts.map(({ url }) => url.searchParams.get('cursor'))).toEqual(['0', '1', '1']);
   });
 
-  it.each([{ limit: 1 }, { delimiter: '/' }, { consistency: 'snapshot' }])('refuses %j', async (options) => {
+  it.each([{ limit: 1 }, { delimiter: '/' }])('refuses %j', async (options) => {
     const { store } = await nodeWith([]);
     await expect(store.count(options as never)).rejects.toThrow(/is not supported/);
   });

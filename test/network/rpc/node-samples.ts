@@ -86,6 +86,9 @@ const figures = {
   ...{ eventLoopUtilization: 0.5, cores: 6, idleCores: 7 },
 };
 
+const views = { id: 'a'.repeat(32), from: Buffer.from('a'), to: Buffer.from('b') };
+const viewed = { generation: 1, index: 2, logTime: 3 };
+
 export const nodeSamples: readonly Sample[] = [
   samplesOf(statusRpc, null, [leader]),
   samplesOf(served('status.relay'), { to: 'n2', kind: 'status', payload: null, timeoutMs: 5 }),
@@ -164,6 +167,38 @@ export const nodeSamples: readonly Sample[] = [
   samplesOf(served('backup.release'), { cut: 'c' }),
   samplesOf(served('backup.succeeded'), { at: 1 }),
   samplesOf(served('backup.stored'), { at: 1 }),
+  samplesOf(
+    served('view.hold'),
+    { cut: 'c', partitions: [partition], pauseMs: 5, readers: [{ ...views, owner: 't' }] },
+    { type: 'held', shares: [] },
+  ),
+  samplesOf(
+    served('view.open'),
+    {
+      ...views,
+      owner: 't',
+      timeoutMs: 5,
+      termStamp: 7,
+      parts: [
+        { partition, splits: 1, since: viewed },
+        { partition, splits: 0, since: null },
+      ],
+    },
+    [{ type: 'opened', position: viewed }, null],
+  ),
+  samplesOf(served('view.renew'), { ...views, parts: [{ partition, position: viewed }] }, [viewed], [null]),
+  samplesOf(served('view.release'), { ids: [views.id] }),
+  samplesOf(
+    served('view.lookup'),
+    { ...views, partition, position: viewed, keys: [Buffer.from('k')], bytesMax: 6, timeoutMs: 5 },
+    { type: 'partition_stopped', partition, detail: 'gone' },
+  ),
+  samplesOf(
+    served('view.cut'),
+    { from: views.from, to: null, owner: 't', timeoutMs: 5 },
+    { name: views.id, parts: [{ partition, splits: 1, position: viewed, holder: 'n1' }] },
+    null,
+  ),
   samplesOf(served('diagnosis.calls'), { lastMs: 1, prefix: 'p', callers: ['c'], writesOnly: true, samplesMax: 2 }, [
     { item: usage, scale: 1.5 },
   ]),

@@ -9,8 +9,8 @@ import { nodeSamples } from './node-samples.ts';
 import { samples as sharedSamples } from './peer-samples.ts';
 import { served, servedCalls } from './served-calls.ts';
 
-/** These have codecs, and tests, of their own. */
-const handWritten = /^(forward|read\.many)( |$)/;
+/** These have codecs, and tests, of their own. `view.read` wraps that of `read.many`. */
+const handWritten = /^(forward|read\.many|view\.read)( |$)/;
 const samples = [...sharedSamples, ...nodeSamples, ...leaderSamples].filter(({ name }) => !handWritten.test(name));
 
 const overWire = (message: unknown): unknown => decode(Buffer.from(encodePayload(message)));

@@ -82,6 +82,11 @@ const samples: Readonly<Record<string, Sample>> = {
   'DELETE /v1/kv64/': ['write', (key) => [`/v1/kv64/${key64(key)}`]],
   'GET /v1/kv': ['read', (key) => [`/v1/kv?prefix=${key}`]],
   'GET /v1/count': ['read', (key) => [`/v1/count?prefix=${key}`]],
+  'POST /v1/snapshots': ['read', (key) => [`/v1/snapshots?prefix=${key}`]],
+  // `snapshots.long.test.ts` has the grants that a valid id needs.
+  'DELETE /v1/snapshots': ['token', () => ['/v1/snapshots?snapshot=x']],
+  'POST /v1/snapshots/renew': ['token', () => ['/v1/snapshots/renew?snapshot=x']],
+  'POST /v1/snapshots/get': ['read', (key) => ['/v1/snapshots/get?snapshot=x', { keys: [{ key }] }]],
   'DELETE /v1/kv': ['write', (key) => [`/v1/kv?prefix=${key}&confirm=${key}`]],
   'POST /v1/batch': ['read', (key) => ['/v1/batch', { ops: [read(key)] }]],
   'POST /v1/batches': ['read', (key) => ['/v1/batches', { batches: [{ ops: [read(key)] }] }]],
@@ -257,6 +262,7 @@ describe.each(ways)('through $nodeId, $role, with $way', ({ nodeId, role: nodeRo
           (need === 'token' && !(role === 'backup' && route.path.startsWith('/v1/leases'))) ||
           role === 'admin' ||
           role === need ||
+          (role === 'backup' && route.name === 'POST /v1/snapshots') ||
           (role === 'contend' && route.path.startsWith('/v1/locks'));
         // An open watch never ends. /v1/watch/cursor starts one through the same call.
         if (isAllowed && route.path === '/v1/watch') continue;

@@ -46,6 +46,11 @@ const refusals: Readonly<Record<string, number[]>> = {
   // The fake node has no log.
   restore: [503],
   abortRestore: [503],
+  openSnapshot: [409],
+  // The user must paste the id of a snapshot.
+  releaseSnapshot: [400],
+  renewSnapshot: [400],
+  getFromSnapshot: [400],
   // The user must type the prefix, and confirm it.
   deletePrefix: [400],
   // The user must choose a key or a prefix.

@@ -66,9 +66,9 @@ it('a snapshot page says so, and has a mark only on request', async () => {
   expect(await compared([await markOf('consistency=snapshot')])).toMatchObject({ succeeded: true });
 });
 
-it.each(['mark=true', 'consistency=snapshot'])('a stream refuses %s', async (query) => {
-  const answer = await call(`GET /v1/kv?${query}`, undefined, { Accept: 'application/x-ndjson' });
-  expect(expectProblem(answer, 'invalid_request').detail).toContain('apply to one page');
+it('a stream refuses a mark', async () => {
+  const answer = await call('GET /v1/kv?mark=true', undefined, { Accept: 'application/x-ndjson' });
+  expect(expectProblem(answer, 'invalid_request').detail).toContain('applies to one page');
 });
 
 it('malformed, too many and too large marks are refused before anything is sent', async () => {

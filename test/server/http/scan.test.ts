@@ -140,7 +140,7 @@ describe('a scan', () => {
     ['?prefixBase64=YQ', 'standard base64'],
     ['?cursor=nonsense!', 'Invalid cursor'],
     ['?cursor=AAAA', 'Invalid cursor'],
-    ['?consistency=stale', 'only consistency=linearizable'],
+    ['?consistency=stale', 'linearizable, snapshot or latest'],
     ['?limit=1&limit=2', 'Duplicate query parameter'],
   ])('refuses %s and says why', async (query, detail) => {
     expect(expectProblem(await get(query), 'invalid_request').detail).toContain(detail);

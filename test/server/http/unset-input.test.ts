@@ -41,6 +41,7 @@ const bodies: Record<keyof RequestBodies, fc.Arbitrary<object>> = {
   batch,
   transaction,
   batches: fc.record({ batches: listOf(batchOrTransaction.chain((one) => withNulls(one, 'ops txn idempotencyKey'))) }),
+  snapshotKeys: fc.record({ keys: fc.array(withNulls({ key: 'k' }, 'keyBase64'), { minLength: 1 }) }),
   simpleSet: withNulls({ key: 'k', value: 'v' }, 'keyBase64 valueBase64 ttl'),
   grantLease: withNulls({ ttl: 5 }, 'near'),
   keepLeasesAlive: fc.constant({ ids: [] }),

@@ -1,7 +1,6 @@
 /** Scans with marks and transactions with ranges, on whole nodes in virtual time. */
 import type { TransactionCommand } from '../../../src/core/kv/commands/transaction.ts';
 import type { KvBackend } from '../../../src/server/service/backend.ts';
-import type { MarkOptions } from '../../../src/server/service/kv-service.ts';
 import { RequestMemory } from '../../../src/server/service/memory-budget.ts';
 import type { PageOutcome } from '../../../src/server/service/scan/page.ts';
 import { formatMark } from '../../../src/server/service/scan/mark.ts';
@@ -14,14 +13,17 @@ import { lead, n } from './backup-world.ts';
 import { Client, start } from './transaction-world.ts';
 import { Nodes, p1 } from './world.ts';
 
-export interface PageOptions extends Partial<ScanQuery>, MarkOptions {
+export interface PageOptions extends Partial<ScanQuery> {
+  readonly marked?: boolean;
+  readonly snapshot?: boolean;
   readonly limit?: number;
   readonly timeoutMs?: number;
 }
 
 export function startPage(client: Client, prefix: string, options: PageOptions = {}): Promise<PageOutcome> {
   const { limit, timeoutMs = 5000, marked = true, snapshot = false, ...rest } = options;
-  const request = { query: { ...prefixQuery(Buffer.from(prefix)), ...rest }, limit, marked, snapshot };
+  const consistency = snapshot ? ('snapshot' as const) : ('latest' as const);
+  const request = { query: { ...prefixQuery(Buffer.from(prefix)), ...rest }, limit, marked, consistency };
   return client.start(client.kv.scanPage(request, clientContext(timeoutMs), new RequestMemory(client.kv.memory)));
 }
 

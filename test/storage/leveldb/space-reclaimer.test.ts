@@ -88,6 +88,20 @@ describe('deleted data', () => {
     expect(measured.mock.calls).toEqual([[keyOf(0x80), keyOf(0xff)]]);
   });
 
+  test('is compacted only once the views that can still see it are closed', async () => {
+    const world = new World();
+    const views = Promise.withResolvers<undefined>();
+    await world.delete(of('a'));
+    world.space.setDiskLow(true, () => views.promise);
+    await world.clock.advance(5 * checkMs);
+    // A view that is opened during the wait could retain this one, so it belongs to the next round.
+    await world.delete(of('z'));
+    expect(world.merged).toEqual([]);
+    views.resolve(undefined);
+    await world.clock.advance(2 * checkMs);
+    expect(world.merged).toEqual(['1 a-a', '1 z-z']);
+  });
+
   test('is tracked only after its batch is written', async () => {
     const world = new World();
     world.space.setDiskLow(true);

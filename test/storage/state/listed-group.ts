@@ -8,7 +8,7 @@ import { MemoryDatabase } from '../../tools/simulator/memory-storage.ts';
 import { CountsBudget } from '../../../src/storage/state/counts-budget.ts';
 import { GroupValues, type StagedValues, type ValueWrite } from '../../../src/storage/state/group-values.ts';
 import { HeaderCache } from '../../../src/storage/state/header-cache.ts';
-import { KeyIndexBudget } from '../../../src/storage/state/key-index.ts';
+import { afterAllNames, KeyIndexBudget } from '../../../src/storage/state/key-index.ts';
 import { readRange } from '../../../src/storage/state/range-read.ts';
 import { StatePrefetcher } from '../../../src/storage/state/prefetcher.ts';
 import { ValueCache } from '../../../src/storage/state/value-cache.ts';
@@ -132,7 +132,7 @@ export class Group {
   /** The same read without the index. */
   scan(range: Partial<ValueRange>): Promise<ValuePage> {
     const source = { database: this.database.snapshot(), partition: p1, area: this.#area };
-    return readRange({ ...source, staged: this.values.staged() }, { ...all, ...range });
+    return readRange({ ...source, staged: this.values.staged({ from: '', to: afterAllNames }) }, { ...all, ...range });
   }
 
   /** Whether the read needs a database scan. */

@@ -32,7 +32,7 @@ test.each([
   const snapshot = { get, getUnverified: () => stored } as unknown as DatabaseSnapshot;
   const view = new OverlaidView(
     { snapshot, partition: place.partition, onClose: () => undefined, onCorruption: () => undefined },
-    { place, values: [], rows: new Map(), hasLeases: false, cachedHeader: () => current },
+    { place, values: [], attachments: new Map(), hasLeases: false, cachedHeader: () => current },
   );
   const [value] = await view.lookUp([key], 1000);
   expect([value?.record.revision, verified]).toEqual([found?.revision, verifications]);

@@ -119,6 +119,7 @@ async function open(options: MemoryStorageOptions, disk: Disk): Promise<MemorySt
     tableBytes: (partition) => storage.tableBytes(partition),
     openSnapshot: (partition) => storage.openSnapshot(partition),
     openView: (partition) => storage.openView(partition),
+    openRangeView: (partition, options) => storage.openRangeView(partition, options),
     openBarrier: (partition, index) => storage.openBarrier(partition, index),
     beginSnapshot: (partition, onProgress) => storage.beginSnapshot(partition, onProgress),
     resumeSnapshot: (partition, onProgress) => storage.resumeSnapshot(partition, onProgress),

@@ -12,9 +12,14 @@ export const sliceBytes = 64 * 1024;
 const nameOverheadBytes = 16;
 const cacheMs = 1000;
 
-export interface EntryKeys {
-  /** By `lockName`. */
+/** By `lockName`. */
+interface EntryNames {
   readonly names: readonly string[];
+  /** The expired keys that the entry removed. */
+  readonly expired: readonly string[];
+}
+
+export interface EntryKeys extends EntryNames {
   /** The work that it took to get them. */
   readonly bytes: number;
 }
@@ -23,7 +28,7 @@ export class ChangedKeys {
   readonly #log: Pick<ChangeLog, 'readKeys'>;
   readonly #clock: Pick<Clock, 'after'>;
   /** An applied entry never changes, so nothing here goes out of date. */
-  readonly #byIndex = new Map<number, readonly string[]>();
+  readonly #byIndex = new Map<number, EntryNames>();
 
   constructor(log: Pick<ChangeLog, 'readKeys'>, clock: Pick<Clock, 'after'>) {
     this.#log = log;
@@ -34,15 +39,21 @@ export class ChangedKeys {
   at(generation: number, index: number): EntryKeys | undefined {
     const cached = this.#byIndex.get(index);
     if (cached !== undefined) {
-      return { names: cached, bytes: cached.reduce((sum, name) => sum + name.length + nameOverheadBytes, 1) };
+      const { names, expired } = cached;
+      return { names, expired, bytes: 1 + costOf(names) + costOf(expired) };
     }
     const slice = this.#log.readKeys({ generation, index: index - 1 }, sliceBytes);
     if (slice === undefined) return undefined;
     if (this.#byIndex.size === 0) this.#clock.after(cacheMs, () => this.#byIndex.clear());
     for (const [at, keys] of slice.entries.entries()) {
-      if (keys !== undefined) this.#byIndex.set(index + at, keys.map(lockName));
+      const expired = slice.expired[at]?.map(lockName) ?? [];
+      if (keys !== undefined) this.#byIndex.set(index + at, { names: keys.map(lockName), expired });
     }
-    const names = this.#byIndex.get(index);
-    return names && { names, bytes: slice.bytes };
+    const found = this.#byIndex.get(index);
+    return found && { ...found, bytes: slice.bytes };
   }
+}
+
+function costOf(names: readonly string[]): number {
+  return names.reduce((sum, name) => sum + name.length + nameOverheadBytes, 0);
 }

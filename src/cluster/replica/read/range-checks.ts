@@ -11,6 +11,7 @@ import { ByteReader } from '../../../core/kv/byte-reader.ts';
 import { anyCommand } from '../../../core/kv/commands/table.ts';
 import type { TransactionCommand } from '../../../core/kv/commands/transaction.ts';
 import { formatTransactionId, type Intent, type TransactionId } from '../../../core/kv/intents.ts';
+import type { KeyBounds } from '../../../core/kv/key-bounds.ts';
 import type { ComparedRange, UnchangedQuery, RangeStatus } from '../../../core/kv/range-comparisons.ts';
 import type { RangeRecord } from '../../../core/kv/range-record.ts';
 import { isRestoring } from '../../../core/kv/restore-record.ts';
@@ -46,6 +47,14 @@ interface CheckedNameRange {
   readonly index: number;
 }
 
+interface LogCheck {
+  readonly deadlineAt: number;
+  /** Default: `checkedBytesMax`. */
+  readonly bytesMax?: number;
+  /** The removal of an expired key is a change. */
+  readonly countsExpiries?: boolean;
+}
+
 /** The most log that one check reads, times the limit factor. Its transaction keeps keys locked meanwhile. */
 export const checkedBytesMax = 4 * 1024 * 1024;
 
@@ -65,6 +74,20 @@ export class RangeChecks {
         return this.#options.outcomes.notLeader();
       })
       .then(read.answer);
+  }
+
+  /**
+   * Whether the log shows that no key within `bounds` was written, touched or removed between two applied states. The
+   * caller checks the locks, and the keys that have expired but are not removed yet.
+   */
+  async isUnchanged(
+    { from, to }: KeyBounds,
+    { since, applied }: { readonly since: ChangePoint; readonly applied: ChangePoint },
+    limits: Omit<LogCheck, 'countsExpiries'>,
+  ): Promise<boolean> {
+    if (since.generation !== applied.generation || since.index > applied.index) return false;
+    const range = { from: lockName(from), to: to && lockName(to), index: since.index };
+    return (await this.#checkLog([range], applied, { ...limits, countsExpiries: true })) === 'unchanged';
   }
 
   /**
@@ -92,7 +115,7 @@ export class RangeChecks {
     const names = ranges.map(nameRangeOf);
     const locks = this.#checkLocks(names, own);
     if (locks === 'locked') return respond(locks);
-    const history = await this.#checkLog(names, applied, deadlineAt);
+    const history = await this.#checkLog(names, applied, { deadlineAt });
     if (history === undefined) return outcomes.notLeader();
     return respond(history === 'unchanged' ? locks : history);
   }
@@ -121,12 +144,12 @@ export class RangeChecks {
   async #checkLog(
     ranges: readonly CheckedNameRange[],
     applied: ChangePoint,
-    deadlineAt: number,
+    { deadlineAt, bytesMax = checkedBytesMax, countsExpiries = false }: LogCheck,
   ): Promise<RangeStatus | undefined> {
     const { clock, leads, limits } = this.#options;
     let [bytes, yieldedAtBytes] = [0, 0];
     for (let index = Math.min(...ranges.map((range) => range.index)) + 1; index <= applied.index; index += 1) {
-      if (bytes > checkedBytesMax * limits.limitFactor) return 'too_old';
+      if (bytes > bytesMax * limits.limitFactor) return 'too_old';
       // The number of turns stays the same. On a busy node, more of them would outlast the transaction's locks.
       if (bytes - yieldedAtBytes >= sliceBytes * limits.limitFactor) {
         yieldedAtBytes = bytes;
@@ -136,7 +159,7 @@ export class RangeChecks {
       const entry = this.#changed.at(applied.generation, index);
       if (entry === undefined) return 'too_old';
       bytes += entry.bytes;
-      for (const name of entry.names) {
+      for (const name of countsExpiries ? [...entry.names, ...entry.expired] : entry.names) {
         for (const range of ranges) if (range.index < index && contains(range, name)) return 'changed';
       }
     }

@@ -9,7 +9,7 @@ import { successor } from '../../../base/bytes.ts';
 import type { RangeRecord } from '../../../core/kv/range-record.ts';
 import { isRestoring } from '../../../core/kv/restore-record.ts';
 import { lockName } from '../../../core/kv/transaction-table.ts';
-import type { KeyRange, RangePage, StateReader } from '../../../core/kv/types.ts';
+import type { KeyRange, RangePage, StatePosition, StateReader } from '../../../core/kv/types.ts';
 import type { ChangePoint } from '../change-log.ts';
 import type { ReplicaLimits } from '../limits.ts';
 import { coversRange } from '../lineage.ts';
@@ -23,9 +23,10 @@ import type { RangeRead, RangeSlot, RangeSlots } from '../../scheduler/range-que
 import type { KeyLockQueue } from '../write/lock-queue.ts';
 import { removeExpired, type Propose } from './expired-keys.ts';
 import { readLeases } from './lease-reads.ts';
+import type { RangeChecks } from './range-checks.ts';
 
 type Read = WaitingRead<ReplicaOutcome>;
-type RangeQuery = Exclude<Read['query'], { readonly type: 'key' | 'point' | 'unchanged' | 'collect' }>;
+type RangeQuery = Exclude<Read['query'], { readonly type: 'key' | 'point' | 'unchanged' | 'collect' | 'view' }>;
 type PageQuery = Extract<RangeQuery, { type: 'range' }>;
 
 export interface RangeReadsOptions {
@@ -43,6 +44,7 @@ export interface RangeReadsOptions {
   readonly term: () => number;
   /** The applied position. */
   readonly point: () => ChangePoint;
+  readonly position: () => StatePosition;
   readonly range: () => RangeRecord;
   /** False once the replica has lost its leadership or stopped. */
   readonly leads: () => boolean;
@@ -69,12 +71,14 @@ const tooSlow = "the partition's leader is too slow to read the range within the
 
 export class RangeReads {
   readonly #options: RangeReadsOptions;
+  readonly #checks: RangeChecks;
   #waitingForSlots = 0;
   /** The clock checkpoint in flight, which concurrent reads share. */
   #checkpoint: Promise<unknown> | undefined;
 
-  constructor(options: RangeReadsOptions) {
+  constructor(options: RangeReadsOptions, checks: RangeChecks) {
     this.#options = options;
+    this.#checks = checks;
   }
 
   answer(query: RangeQuery, request: Read): void {
@@ -105,8 +109,7 @@ export class RangeReads {
       this.#inSlot(read, () => this.#readPage(query, beganAt, read));
     for (let found = await attempt(); ;) {
       if (found.type === 'locked') found = await this.#whenUnlocked(found, read, attempt);
-      else if (found.type === 'expired')
-        found = (await this.#inTime(this.#commitTime(read), read)) ?? (await attempt());
+      else if (found.type === 'expired') found = (await this.#inTime(this.commitTime(read), read)) ?? (await attempt());
       else return found;
     }
   }
@@ -127,7 +130,8 @@ export class RangeReads {
     const range = lockedAt === undefined ? whole : before(whole, lockedAt);
     if (this.#firstLock(range, -Infinity) !== undefined) return { type: 'locked', range, isStalled: false };
     // Safety: a position taken after the snapshot could include a change that is neither in the page nor checked later.
-    const point = range.reportsPoint && this.#options.point();
+    const applied = this.#options.position();
+    const { generation, index } = applied;
     const appliedTime = this.#options.appliedTime();
     // Safety: an earlier time could show a key that another read has omitted, together with a write that followed it.
     const logTime = Math.max(beganAt, appliedTime);
@@ -150,12 +154,18 @@ export class RangeReads {
       else return { type: 'locked', range: through(whole, lockedAt), isStalled: true };
     }
     if (range.countOnly === true) page = { ...page, values: [], counted: (found.counted ?? 0) + values.length };
-    return {
-      type: 'values',
-      origin: outcomes.origin(),
-      page: point === undefined ? page : { ...page, point },
-      logTime,
-    };
+    if (range.reportsPoint === true) page = { ...page, point: { generation, index } };
+    const { since } = query;
+    if (since !== undefined) {
+      const covered = moreAfter === undefined ? range : through(range, moreAfter);
+      // Safety: an expiry takes effect when log time passes it, and the log shows only the later removal of the key.
+      const isUnchanged =
+        expired.every(({ expiresAt }) => expiresAt <= since.logTime) &&
+        ((since.generation === generation && since.index === index) ||
+          (await this.#checks.isUnchanged(covered, { since, applied }, { deadlineAt: halfTimeAt })));
+      page = { ...page, checked: { generation, index, logTime: applied.logTime, isUnchanged } };
+    }
+    return { type: 'values', origin: outcomes.origin(), page, logTime };
   }
 
   /** The first key, in the direction of reading, that has been locked for at least `ageMs`. */
@@ -187,7 +197,7 @@ export class RangeReads {
   }
 
   /** Proposes a sweep without keys. Resolves with undefined when the range should be read again. */
-  #commitTime({ deadlineAt }: Read): Promise<ReplicaOutcome | undefined> {
+  commitTime({ deadlineAt }: Pick<Read, 'deadlineAt'>): Promise<ReplicaOutcome | undefined> {
     // Another read's failure, such as its timeout, is not this one's.
     if (this.#checkpoint !== undefined) return this.#checkpoint.then(() => undefined);
     const checkpoint = new Promise<ReplicaOutcome | undefined>((resolve) => {

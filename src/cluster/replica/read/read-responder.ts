@@ -19,21 +19,25 @@ import { removeExpired } from './expired-keys.ts';
 import type { LargeValues } from './large-values.ts';
 import { RangeChecks, type RangeChecksOptions } from './range-checks.ts';
 import { RangeReads, type RangeReadsOptions } from './range-reads.ts';
+import { ViewOpener, type ViewOpenerOptions } from './view-opener.ts';
 import { anyCommand } from '../../../core/kv/commands/table.ts';
 
 export type ReadResponderOptions = RangeReadsOptions &
   RangeChecksOptions &
+  ViewOpenerOptions &
   AtomicReadOptions & { readonly largeValues: LargeValues };
 
 export class ReadResponder {
   readonly checks: RangeChecks;
   readonly #options: ReadResponderOptions;
   readonly #ranges: RangeReads;
+  readonly #views: ViewOpener;
 
   constructor(options: ReadResponderOptions) {
     this.#options = options;
-    this.#ranges = new RangeReads(options);
     this.checks = new RangeChecks(options);
+    this.#ranges = new RangeReads(options, this.checks);
+    this.#views = new ViewOpener(options, { checks: this.checks, commitTime: (read) => this.#ranges.commitTime(read) });
   }
 
   answer(read: WaitingRead<ReplicaOutcome>): void {
@@ -44,6 +48,7 @@ export class ReadResponder {
     }
     if (query.type === 'point') return this.#answerPoint(query, read);
     if (query.type === 'unchanged') return this.checks.answer(query, read);
+    if (query.type === 'view') return this.#views.answer(query, read);
     if (query.type === 'collect') {
       return this.#inTurn(anyCommand.keys(query.share), read, () => collect(this.#options, query, read));
     }

@@ -6,27 +6,32 @@
 import { encodeCommand, stampCommand } from '../../../core/kv/command.ts';
 import type { Finish } from '../../../core/kv/commands/two-phase-codec.ts';
 import type { Commit } from '../../../core/kv/intents.ts';
+import type { KeyBounds } from '../../../core/kv/key-bounds.ts';
 import { applyCommand, type Applied } from '../../../core/kv/machine.ts';
 import type { RangeRecord } from '../../../core/kv/range-record.ts';
-import type { MachineState, StateReader } from '../../../core/kv/types.ts';
+import type { MachineState, StatePosition, StateReader, StateWrite } from '../../../core/kv/types.ts';
 import type { StateView } from '../../../core/ports/storage.ts';
 import type { ChangePoint } from '../change-log.ts';
+import type { OpenedView } from '../pending.ts';
 import type { Proposals } from './proposals.ts';
 
-/** The applied state once every entry in the log was applied. The receiver must close `view`. */
+/** The applied state once every entry in the log was applied. Its functions need the replica to be still in that state. */
 export interface HeldState {
   readonly point: ChangePoint;
   readonly range: RangeRecord;
   readonly machineState: MachineState;
   /** Log time in ms at that moment, by which keys have expired or not. */
   readonly logTime: number;
-  readonly view: StateView;
   /** The transactions that this partition has committed as their home, and not yet forgotten. */
   readonly commits: readonly Commit[];
-  /**
-   * Makes `view` show these transactions as finished, and returns their writes and the state that they would leave. The
-   * replica's own state must not have moved since the capture, and does not change.
-   */
+  /** The caller must close the view. */
+  readonly openView: () => StateView;
+  /** Likewise. The view also shows `amendments`. */
+  readonly openRangeView: (bounds: KeyBounds, amendments?: readonly StateWrite[]) => OpenedView;
+  readonly position: () => StatePosition;
+  /** See `read/state-position.ts`. */
+  readonly keepLockedKeys: () => readonly StateWrite[];
+  /** The writes that finishing these transactions would make, and the state that they would leave. Changes nothing. */
   readonly finish: (steps: readonly Finish[]) => Pick<Applied, 'writes' | 'state'>;
 }
 
@@ -44,7 +49,7 @@ export interface WriteHoldOptions {
 export class WriteHold {
   readonly #options: WriteHoldOptions;
   /** `onHeld` is undefined once it was called. */
-  #hold: { onHeld: OnHeld | undefined } | undefined;
+  #hold: { onHeld: OnHeld | undefined; readonly giveWay: (() => void) | undefined } | undefined;
 
   constructor(options: WriteHoldOptions) {
     this.#options = options;
@@ -53,11 +58,15 @@ export class WriteHold {
   /**
    * Returns the function that resumes writes, or undefined if they are held already. Holds never overlap, because
    * together they could pause writes for longer than any of them allows. `onHeld` is not called after resuming.
+   *
+   * A hold with `giveWay` is for readers, who must not keep a backup or a split from its turn. Such a caller gets that
+   * call instead, in which it must resume.
    */
-  begin(onHeld: OnHeld): (() => void) | undefined {
+  begin(onHeld: OnHeld, giveWay?: () => void): (() => void) | undefined {
+    if (giveWay === undefined) this.#hold?.giveWay?.();
     if (this.#hold !== undefined) return undefined;
     const { proposals, wake } = this.#options;
-    const hold = { onHeld };
+    const hold = { onHeld, giveWay };
     this.#hold = hold;
     wake();
     return () => {

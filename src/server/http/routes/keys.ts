@@ -1,6 +1,5 @@
 /** `/v1/kv`: scans, as a page or as lines, and prefix deletes. */
-import { binaryPageType, encodeBinaryPage, type BinaryItem } from '../../../api/binary-page.ts';
-import { formatETag } from '../../../api/etag.ts';
+import { binaryPageType, encodeBinaryPage } from '../../../api/binary-page.ts';
 import { problem } from '../../../api/errors.ts';
 import type { OutgoingBody } from '../../../api/schemas.ts';
 import { costOfKeys } from '../../../cluster/scheduler/range-queue.ts';
@@ -9,7 +8,6 @@ import type { ScanEvent } from '../../service/scan/delivery.ts';
 import { formatMark } from '../../service/scan/mark.ts';
 import type { ScanItem } from '../../service/scan/merge.ts';
 import { failure, isFailure } from '../failure.ts';
-import type { HttpContext } from '../http-context.ts';
 import { outcomeFailure } from '../outcome-failure.ts';
 import { chooseType } from '../parse/accept.ts';
 import { failsOnStall } from '../parse/key-options.ts';
@@ -17,6 +15,7 @@ import { parseScan, scanParameters, type ScanCall } from '../parse/scan-query.ts
 import { asText } from '../parse/utf8.ts';
 import { endpoint, json, route, type Reply, type Request } from './endpoint.ts';
 import { deletePrefix } from './many-keys.ts';
+import { binaryItem, itemInJson } from './scan-items.ts';
 import { oneLineJson } from '../json-line.ts';
 
 const input = { query: scanParameters, timed: true } as const;
@@ -26,29 +25,25 @@ export const keysRoute = route('/v1/kv', 'token', (method) => (method === 'DELET
   DELETE: deletePrefix,
 });
 
-const noBytes = Buffer.alloc(0);
 const ndjson = 'application/x-ndjson';
 const scanHeaders = ['Flotilla-Scan', 'per-partition', 'Flotilla-Consistency', 'linearizable', 'Vary', 'Accept'];
 const snapshotHeaders = scanHeaders.with(1, 'snapshot');
-const onlyForPages = failure(
-  'invalid_request',
-  `mark and consistency=snapshot apply to one page. Request it without "Accept: ${ndjson}".`,
-);
+const onlyForPages = failure('invalid_request', `A mark applies to one page. Request it without "Accept: ${ndjson}".`);
 
 async function serveScan(request: Request<typeof input>): Promise<Reply> {
   const { kv, exchange, memory, query, caller } = request;
   const { method, headers } = exchange.request;
-  const call = parseScan(query);
+  const call = parseScan(query, headers);
   if (isFailure(call)) return call;
   exchange.usage.concernsRange(call.query);
   const context = { ...caller, timeoutMs: request.timeoutMs, failOnStall: failsOnStall(headers) };
   const alternatives = method === 'GET' ? [ndjson, binaryPageType] : [binaryPageType];
   const type = chooseType(headers.accept, 'application/json', ...alternatives);
   if (type === ndjson) {
-    if (call.marked || call.snapshot) return onlyForPages;
+    if (call.marked) return onlyForPages;
     const scan = kv.scanStream(call, context, memory);
     if (scan.type === 'refused') return scan;
-    return streamLines(request, call, scan.events);
+    return streamLines(request, call, scan);
   }
   const isBinary = type === binaryPageType;
   const page = await kv.scanPage({ ...call, mayBeEmpty: true, isBinary }, context, memory);
@@ -59,12 +54,16 @@ async function serveScan(request: Request<typeof input>): Promise<Reply> {
   const items = page.items.filter(({ folder }) => folder === undefined);
   const prefixes = call.query.folding && page.items.flatMap(({ folder }) => (folder ? folderInJson(folder) : []));
   const mark = call.marked ? page.mark && formatMark(page.mark) : undefined;
-  const fields = { prefixes, cursor: call.cursorAfterPage(page), mark };
-  const sent = [...(call.snapshot ? snapshotHeaders : scanHeaders)];
+  const fields = { prefixes, cursor: call.cursorAfterPage(page), mark, snapshot: page.snapshot };
+  const sent = [...(page.isInstant ? snapshotHeaders : scanHeaders)];
   if (!isBinary) {
-    return json('scan', { items: items.map((item) => itemInJson(request, call, item)), ...fields }, { headers: sent });
+    return json(
+      'scan',
+      { items: items.map((item) => itemInJson(request, call.query, item)), ...fields },
+      { headers: sent },
+    );
   }
-  const listed = items.map((item) => binaryItem(request, call, item));
+  const listed = items.map((item) => binaryItem(request, call.query, item));
   sent.push('Content-Type', binaryPageType, 'Cache-Control', 'no-store');
   return exchange.respond(200, sent, encodeBinaryPage(fields, listed));
 }
@@ -85,19 +84,25 @@ const reservedValueBytesMin = 8 * 1024;
 async function streamLines(
   request: Request<typeof input>,
   call: ScanCall,
-  events: AsyncIterable<ScanEvent>,
+  { events, isInstant }: { readonly events: AsyncIterable<ScanEvent>; readonly isInstant: boolean },
 ): Promise<void> {
   const { exchange, memory } = request;
-  const stream = exchange.stream(['Content-Type', ndjson, 'Cache-Control', 'no-store', ...scanHeaders]);
+  const stream = exchange.stream([
+    'Content-Type',
+    ndjson,
+    'Cache-Control',
+    'no-store',
+    ...(isInstant ? snapshotHeaders : scanHeaders),
+  ]);
   let count = 0;
   let last: ScanItem | undefined;
   let text = '';
   const line = (value: OutgoingBody<'scanLine'>): string => `${oneLineJson(value)}\n`;
   // The status has been sent, so the error goes in the last line, with a cursor to resume from.
-  const fail = ({ outcome }: Extract<ScanEvent, { type: 'failed' }>): void => {
+  const fail = ({ outcome, snapshot }: Extract<ScanEvent, { type: 'failed' }>): void => {
     const { code, detail, partition } = outcomeFailure(outcome, 'read', '');
     const error = problem({ code, detail, requestId: exchange.requestId(), partition });
-    stream.end(text + line({ end: false, count, cursor: cursorAfter(call, last), error }));
+    stream.end(text + line({ end: false, count, cursor: cursorAfter(call, last), snapshot, error }));
   };
   try {
     for await (const event of events) {
@@ -113,7 +118,7 @@ async function streamLines(
         if (reserved > 0 && !memory.maybeHold(memory.bytes + reserved)) {
           return fail({ type: 'failed', outcome: memory.refusal });
         }
-        text += line(item.folder === undefined ? itemInJson(request, call, item) : folderInJson(item.folder));
+        text += line(item.folder === undefined ? itemInJson(request, call.query, item) : folderInJson(item.folder));
         count += 1;
         last = item;
         if (text.length >= writeCharacters) {
@@ -137,45 +142,4 @@ function cursorAfter(call: ScanCall, last: ScanItem | undefined): string | undef
 function folderInJson(folder: Uint8Array) {
   const { text, base64 } = asText(folder);
   return { prefix: text, prefixBase64: base64 };
-}
-
-/** Every item has the same properties, so V8 uses one shape. JSON omits the undefined ones. */
-function itemInJson({ kv }: HttpContext, { query }: ScanCall, item: ScanItem) {
-  const { key, record, logTime, leased } = item;
-  const { metadata = false } = query;
-  const { revision, generation, expiresAt, contentType } = record;
-  const name = asText(key);
-  const value = query.keysOnly ? undefined : asText(record.value);
-  return {
-    key: name.text,
-    keyBase64: name.base64,
-    value: value?.text,
-    valueBase64: value?.base64,
-    revision,
-    etag: formatETag(generation, revision),
-    expiresAt: expiresAt === 0 ? undefined : kv.expiryOf(expiresAt, logTime).toISOString(),
-    contentType: metadata && contentType !== '' ? contentType : undefined,
-    ttlMs: metadata && expiresAt !== 0 ? ttlMsOf(item) : undefined,
-    leased,
-  };
-}
-
-function binaryItem({ kv }: HttpContext, { query }: ScanCall, item: ScanItem): BinaryItem<Uint8Array> {
-  const { key, record, logTime, leased = false } = item;
-  const { metadata = false } = query;
-  const { value, revision, generation, expiresAt, contentType } = record;
-  return {
-    key,
-    value: query.keysOnly ? noBytes : value,
-    contentType: metadata ? contentType : '',
-    generation,
-    revision,
-    expiresAtMs: expiresAt === 0 ? 0 : kv.expiryOf(expiresAt, logTime).getTime(),
-    ttlMs: metadata && expiresAt !== 0 ? ttlMsOf(item) : 0,
-    leased,
-  };
-}
-
-function ttlMsOf({ record, logTime }: ScanItem): number {
-  return Math.max(1, Math.ceil(record.expiresAt - logTime));
 }

@@ -5,8 +5,8 @@ import { startAfter } from '../../service/scan/cursor.ts';
 import { failure, isFailure, type Failure } from '../failure.ts';
 import { outcomeFailure } from '../outcome-failure.ts';
 import { failsOnStall } from '../parse/key-options.ts';
-import { bytes, parameter, parseBytes, text, type Query } from '../parse/query.ts';
-import { boundParameters, boundsOf } from '../parse/scan-query.ts';
+import { bytes, parseBytes, text, type Query } from '../parse/query.ts';
+import { boundParameters, boundsOf, momentOf, momentParameters } from '../parse/scan-query.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { endpoint, json, route } from './endpoint.ts';
 
@@ -31,20 +31,19 @@ export const deletePrefix = endpoint({ query: parameters, timed: true }, async (
   return partly(worst ?? failure('outcome_unknown', 'The request timed out.'), deleted);
 });
 
-const consistency = parameter((sent = 'linearizable') =>
-  sent === 'linearizable' ? sent : failure('invalid_request', 'Counts support only consistency=linearizable.'),
-);
-const countParameters = { ...boundParameters, after: bytes, cursor: text, consistency, route: text };
+const countParameters = { ...boundParameters, after: bytes, cursor: text, ...momentParameters, route: text };
 
 const count = endpoint({ query: countParameters, timed: true }, async ({ kv, exchange, query, caller }) => {
   const { after, cursor } = query;
+  const moment = momentOf(query, exchange.request.headers);
+  if (isFailure(moment)) return moment;
   const whole = { ...boundsOf(query), reverse: false, keysOnly: true };
   const range = after === undefined || after.length === 0 ? whole : startAfter(whole, after);
   // A disconnect cannot be distinguished from a half-close.
   const mayBeAbandoned = (): boolean => !exchange.connection.socket.readable;
   const failOnStall = failsOnStall(exchange.request.headers);
   exchange.usage.concernsRange(whole);
-  const outcome = await kv.count({ range, cursor, mayBeAbandoned }, { ...caller, failOnStall });
+  const outcome = await kv.count({ range, cursor, mayBeAbandoned, ...moment }, { ...caller, failOnStall });
   if (outcome.type === 'refused') return outcome;
   if (outcome.type === 'failed') return outcomeFailure(outcome.outcome, 'read', '');
   return json('count', { count: outcome.count, cursor: outcome.cursor });

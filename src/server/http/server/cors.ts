@@ -11,7 +11,7 @@ import type { RequestHead } from './carrier.ts';
  */
 const dataPaths = [
   '/v1/(?:kv|kv64|locks)/[^?]*',
-  '/v1/(?:kv|count|batch|batches|txn|sessions|leases|locks|watch|watch/cursor)/?',
+  '/v1/(?:kv|count|batch|batches|txn|sessions|leases|locks|watch|watch/cursor|snapshots(?:/renew|/get)?)/?',
   '/v1/leases/[^/?]+(?:/keepalive)?',
   '/v1/leases/keepalive/',
   '/(?:set|get)/[^?]*',

@@ -17,6 +17,7 @@ import { leaseRoutes } from '../routes/leases.ts';
 import { lockRoutes } from '../routes/locks.ts';
 import { manyKeysRoutes } from '../routes/many-keys.ts';
 import type { Route } from '../routes/route.ts';
+import { snapshotRoutes } from '../routes/snapshots.ts';
 import { transactionRoute } from '../routes/transaction.ts';
 import { handleRouteError, serveRoute } from '../serve-route.ts';
 
@@ -28,6 +29,7 @@ import { handleRouteError, serveRoute } from '../serve-route.ts';
 export const frequentRoutes: readonly Route[] = [
   keysRoute,
   ...manyKeysRoutes,
+  ...snapshotRoutes,
   transactionRoute,
   batchRoute,
   batchesRoute,

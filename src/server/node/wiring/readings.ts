@@ -45,6 +45,13 @@ export function nodeReadings(subsystems: Subsystems, { services, admin, reaper }
       isContinuousRequested: backups.isContinuousRequested,
       open: cuts.openCuts,
     },
+    instantReads: {
+      instants: services.kv.snapshots?.counts ?? {},
+      expiredReads: services.kv.snapshots?.expiredReads ?? 0,
+      openViews: subsystems.viewRegistry.openViews,
+      closed: subsystems.viewRegistry.closed,
+      cuts: subsystems.sharedCuts.counts,
+    },
     featureLevels: levels.report(),
     replication: replicationStatus(map),
     survival: localSurvival(subsystems, troubles),

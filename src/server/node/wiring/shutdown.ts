@@ -68,11 +68,13 @@ export class NodeShutdown {
   }
 
   #stopServices(): void {
-    const { health, backend, services, cuts, samples } = this.#options;
+    const { health, backend, services, cuts, sharedCuts, viewRegistry, samples } = this.#options;
     health.shutDown();
     backend.shutDown();
     services.backups.stop();
     cuts.stop();
+    sharedCuts.stop();
+    viewRegistry.stop();
     samples?.stop();
   }
 }

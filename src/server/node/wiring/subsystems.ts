@@ -21,12 +21,16 @@ import { LeaderHints } from '../../../cluster/routing/hints.ts';
 import { Router } from '../../../cluster/routing/router.ts';
 import { SharedReads } from '../../../cluster/routing/shared-reads.ts';
 import { spareBytesForMoves } from '../../../cluster/snapshot/node-space.ts';
-import type { NodeId } from '../../../core/ports/ids.ts';
+import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import type { Caller } from '../../../network/rpc/rpc.ts';
 import { requestingTables } from '../../../network/rpc/tables.ts';
 import { AuditLog } from '../../service/auth/audit-log.ts';
 import { BackupCoordinator } from '../../service/backup/coordinator.ts';
 import { CutSource } from '../../service/backup/source.ts';
+import { SharedCuts } from '../../service/snapshots/shared-cuts.ts';
+import { ViewCalls } from '../../service/snapshots/view-calls.ts';
+import { ViewRegistry } from '../../service/snapshots/view-registry.ts';
+import { ViewServer } from '../../service/snapshots/view-server.ts';
 import { KeyChanges } from '../../service/changes/key-changes.ts';
 import { MemoryBudget } from '../../service/memory-budget.ts';
 import { ChangeServer } from '../../service/watch/change-server.ts';
@@ -296,22 +300,53 @@ function bootstrapListenMs({ config: { limits, transport }, isEmbedded }: NodePa
   return isEmbedded || limits.bootstrapWaitMs === 0 ? 0 : limits.bootstrapWaitMs + transport.reconnectDelayMsMax;
 }
 
+/** Backups and snapshots, which share their cuts. */
 export function buildBackups(control: ReturnType<typeof buildControl>) {
-  const { parts, host, ports, router, logHolds } = control;
-  const { config, clock, random } = parts;
-  const cuts = new CutSource({
-    replica: (partition) => host.replicas.replica(partition),
+  const { parts, nodeId, map, transport, disks, host, ports, router, logHolds } = control;
+  const { config, clock, random, onFailure, drawClusterId: drawId } = parts;
+  const { replicas } = host;
+  const onCorruption = (error: unknown): void => host.fail(error);
+  const registry = new ViewRegistry({
     clock,
-    config,
-    onCorruption: (error) => host.fail(error),
+    spareDiskBytes: () => disks.availableBytes,
+    isDiskLow: () => disks.low.has(nodeId),
   });
+  const replica = (partition: PartitionId) => replicas.replica(partition);
+  const cuts = new CutSource({ replica, views: registry, clock, config, onCorruption });
   const backups = new BackupCoordinator({
     ...ports,
     router,
     source: cuts,
     requestLogHolds: (indexes) => logHolds.request(indexes),
     random,
-    drawId: parts.drawClusterId,
+    drawId,
   });
-  return { ...control, cuts, backups };
+  const sharedCuts = new SharedCuts({
+    backups,
+    map,
+    releaseViews: (ids) => views.release(ids),
+    clock,
+    drawId,
+    frameBytesMax: config.transport.frameBytesMax,
+    onFailure,
+  });
+  const views: ViewCalls = new ViewCalls({
+    ...ports,
+    runsPreviousRelease: (peer) => transport.runsPreviousRelease?.(peer) === true,
+    termStamp: () => host.termStamp,
+    localPosition: (partition) => replicas.position(partition),
+    registry,
+    server: new ViewServer({
+      nodeId,
+      registry,
+      replica: (partition) => replicas.readable(partition),
+      slots: host.scheduler.ranges,
+      clock,
+      config,
+      onCorruption,
+    }),
+    cuts: sharedCuts,
+    drawId,
+  });
+  return { ...control, cuts, backups, viewRegistry: registry, sharedCuts, views };
 }

@@ -103,9 +103,24 @@ export class AccessControl implements KeyAccess {
     if (!this.required) return undefined;
     const token = this.#identify(principal);
     if (token.type === 'refused') return this.#audited(principal, kind, token);
-    const ranges = (token[kind] ??= new GrantedRanges(prefixesOf(this.#indexed, token.record.roles, kind)));
-    return ranges.covers(keys) ? undefined : this.#audited(principal, kind, outsideGrants(kind, keys));
+    return this.#grants(token, kind).covers(keys)
+      ? undefined
+      : this.#audited(principal, kind, outsideGrants(kind, keys));
   };
+
+  authorizeSnapshot(principal: Principal, bounds: AccessBounds): Refusal | undefined {
+    const token = this.required ? this.#identify(principal) : undefined;
+    const mayRead = token?.type === 'token' && this.#grants(token, 'read').overlaps(bounds);
+    return mayRead || this.holds(principal, 'backup') ? undefined : this.authorize(principal, 'read', bounds);
+  }
+
+  listsAsBackup(principal: Principal, bounds: AccessBounds): boolean {
+    const token = this.required ? this.#identify(principal) : undefined;
+    if (token?.type !== 'token' || this.#grants(token, 'read').covers(bounds)) return false;
+    if (!this.holds(principal, 'backup')) return false;
+    this.#ports.audit.change({ action: 'export', outcome: 'done', ...this.actorOf(principal) });
+    return true;
+  }
 
   onChange(recheck: () => void): () => void {
     this.#rechecks.add(recheck);
@@ -114,6 +129,10 @@ export class AccessControl implements KeyAccess {
 
   actorOf({ id, tokenHash, address }: Principal): Actor {
     return { tokenId: id || undefined, tokenName: this.#byHash.get(tokenHash ?? '')?.record.name, address };
+  }
+
+  #grants(token: KnownToken, kind: AccessKind): GrantedRanges {
+    return (token[kind] ??= new GrantedRanges(prefixesOf(this.#indexed, token.record.roles, kind)));
   }
 
   #decide(principal: Principal, permission: Permission, token = this.#identify(principal)): Refusal | undefined {

@@ -1,4 +1,5 @@
 /** The keys that a set of prefixes covers. */
+import { overlap } from '../../../core/kv/key-bounds.ts';
 import type { AccessBounds } from '../access.ts';
 import { prefixBounds } from '../scan/merge.ts';
 
@@ -22,6 +23,10 @@ export class GrantedRanges {
     // Safety: both ends count. A range that only starts within a grant would run on into a neighbour's keys.
     const range = this.#lastStartingBy(keys.from);
     return range !== undefined && endsWithin(keys, range);
+  }
+
+  overlaps(keys: AccessBounds): boolean {
+    return this.#ranges.some((range) => overlap(range, keys));
   }
 
   #lastStartingBy(key: Uint8Array): AccessBounds | undefined {

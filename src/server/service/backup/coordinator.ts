@@ -89,20 +89,17 @@ export class BackupCoordinator implements BackupBackend {
   }
 
   async takeCut({ pauseMs: askedMs, deadlineAt, isWanted }: CutRequest): Promise<TakenCut | Refusal> {
-    const { clock, random, drawId } = this.#ports;
-    const { pauseMsDefault, pauseMsMax } = backupLimits;
+    const { clock, random } = this.#ports;
+    const { pauseMsDefault } = backupLimits;
     for (;;) {
-      const leaders = await this.#findLeaders(deadlineAt);
-      if (isRefusal(leaders)) return leaders;
-      const id = drawId();
-      const cut = new Cut({ id, leaders, transport: this.#transport, clock });
-      const roundTripMs = farthestMs(this.#ports);
-      const pauseMs = askedMs ?? Math.min(pauseMsMax, pauseMsDefault + pauseRoundTrips * roundTripMs);
+      const cut = await this.planCut(deadlineAt);
+      if (isRefusal(cut)) return cut;
+      const pauseMs = askedMs ?? this.defaultPauseMs();
       const startedAt = clock.monotonicMs();
       const failure = await cut.take(pauseMs);
       if (failure === undefined) {
         return {
-          id,
+          id: cut.id,
           partitions: cut.partitions,
           marks: this.#marksOf(cut.partitions),
           findChanges: (since) => cut.findChanges(since),
@@ -119,6 +116,18 @@ export class BackupCoordinator implements BackupBackend {
       await sleep(clock, waitMs);
       if (!isWanted()) return failure;
     }
+  }
+
+  /** Finds the leaders for one attempt. */
+  async planCut(deadlineAt: number): Promise<Cut | Refusal> {
+    const { clock, drawId } = this.#ports;
+    const leaders = await this.#findLeaders(deadlineAt);
+    return isRefusal(leaders) ? leaders : new Cut({ id: drawId(), leaders, transport: this.#transport, clock });
+  }
+
+  defaultPauseMs(): number {
+    const { pauseMsDefault, pauseMsMax } = backupLimits;
+    return Math.min(pauseMsMax, pauseMsDefault + pauseRoundTrips * farthestMs(this.#ports));
   }
 
   holdLog(marks: readonly PartitionMark[], forMs: number): void {

@@ -1,10 +1,11 @@
 /** One partition of a cut, on its leader: held, then confirmed, then read page by page. */
 import type { BackupRecord } from '../../../api/backup/format.ts';
 import { ownsKey } from '../../../core/kv/range-record.ts';
-import { isExpired } from '../../../core/kv/types.ts';
+import { isExpired, type StateWrite } from '../../../core/kv/types.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
+import type { StateView } from '../../../core/ports/storage.ts';
 import type { Replica } from '../../../cluster/replica/replica.ts';
-import type { HeldState } from '../../../cluster/replica/write/write-hold.ts';
+import type { HeldState, OnHeld } from '../../../cluster/replica/write/write-hold.ts';
 import {
   failed,
   type ChangesUnknown,
@@ -19,22 +20,32 @@ import { changedKeys, changesPage, type ChangeBudget, type ChangeSources } from 
 
 export type CutReplica = Pick<Replica, 'partition' | 'writeHold' | 'read' | 'changes' | 'isStopped'>;
 
+/** Takes over the views of a cut for readers, which has none of its own. */
+export interface CutReaders {
+  /** Called in the held state, once it is confirmed. `amendments` belong in every view. */
+  readonly openViews: (held: HeldState, amendments: readonly StateWrite[]) => void;
+}
+
 export class HeldPartition {
   /** Resolves at the latest when writes resume. */
   readonly held: Promise<CommittedShare[] | SourceFailure>;
   readonly #replica: CutReplica;
   readonly #resume: (() => void) | undefined;
   #settle: (result: CommittedShare[] | SourceFailure) => void = () => undefined;
+  readonly #readers: CutReaders | undefined;
   #state: HeldState | undefined;
+  /** Opened when a backup's cut is confirmed. */
+  #view: StateView | undefined;
   /** Set once the cut is confirmed. */
   #sources: Omit<ChangeSources, 'isReadable'> | undefined;
   #changed: readonly string[] | undefined;
 
   /** Pauses the partition's writes. */
-  constructor(replica: CutReplica) {
+  constructor(replica: CutReplica, readers?: CutReaders) {
     this.#replica = replica;
+    this.#readers = readers;
     this.held = new Promise((resolve) => (this.#settle = resolve));
-    this.#resume = replica.writeHold.begin((state) => {
+    const onHeld: OnHeld = (state) => {
       this.#state = state;
       if (state === undefined) return this.#settle(failed('not_leader'));
       this.#settle(
@@ -48,7 +59,8 @@ export class HeldPartition {
           })),
         ),
       );
-    });
+    };
+    this.#resume = replica.writeHold.begin(onHeld, readers && (() => this.resumeWrites()));
     if (this.#resume === undefined) this.#settle(failed('contended'));
   }
 
@@ -73,10 +85,15 @@ export class HeldPartition {
         if (now.point.generation !== held?.point.generation || now.point.index !== held.point.index)
           return resolve(failed('changed'));
         const { writes, state } = held.finish(shares.filter((share) => share.partition === partition));
+        if (this.#readers === undefined) {
+          this.#view = held.openView();
+          this.#view.amend(writes);
+        } else this.#readers.openViews(held, [...held.keepLockedKeys(), ...writes]);
         const { keys, bytes, expiring } = state;
         const log = this.#replica.changes;
         this.#sources = { held, amendments: writes, hasExpiring: expiring > 0, log };
-        const mark = { index: now.point.index, fingerprint: log.fingerprintAt(held.point) ?? 0, logTime: held.logTime };
+        const { logTime } = this.#readers === undefined ? held : held.position();
+        const mark = { index: now.point.index, fingerprint: log.fingerprintAt(held.point) ?? 0, logTime };
         const children = held.range.children.map((child) => child.partition as PartitionId);
         const cut = {
           partition,
@@ -93,8 +110,9 @@ export class HeldPartition {
 
   /** Rejects if storage fails. The replica may have stopped leading, or have left this node, since the cut. */
   async page(from: Uint8Array, limits: BackupPageLimits): Promise<BackupPage | SourceFailure> {
-    if (this.#state === undefined) return failed('gone');
-    const { view, logTime, range } = this.#state;
+    const view = this.#view;
+    if (this.#state === undefined || view === undefined) return failed('gone');
+    const { logTime, range } = this.#state;
     const { values, moreAfter } = await view.values({
       from,
       to: undefined,
@@ -129,13 +147,14 @@ export class HeldPartition {
   }
 
   async changesPage(from: Uint8Array, limits: BackupPageLimits): Promise<BackupPage | SourceFailure> {
-    if (this.#state === undefined || this.#changed === undefined) return failed('gone');
-    return changesPage(this.#state, this.#changed, { from, ...limits });
+    const view = this.#view;
+    if (this.#state === undefined || view === undefined || this.#changed === undefined) return failed('gone');
+    return changesPage({ view, logTime: this.#state.logTime }, this.#changed, { from, ...limits });
   }
 
   close(): void {
     this.resumeWrites();
-    this.#state?.view.close();
+    this.#view?.close();
     this.#state = undefined;
   }
 }

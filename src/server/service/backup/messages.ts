@@ -21,6 +21,15 @@ const holdSchema = v.object({
 });
 export type HoldRequest = Infer<typeof holdSchema>;
 
+/** A range of which each partition of a cut opens a view. */
+const cutReaderSchema = v.object({
+  id: field.hex32,
+  owner: v.string(),
+  from: field.bytes,
+  to: v.nullable(field.bytes),
+});
+export type CutReader = Infer<typeof cutReaderSchema>;
+
 /** The part of a position (`PartitionMark`) that only the partition's leader knows. */
 const logMarkSchema = v.object({ index: field.count, fingerprint: field.count, logTime: field.count });
 export type LogMark = Infer<typeof logMarkSchema>;
@@ -41,7 +50,7 @@ export type PartitionCut = Infer<typeof partitionCutSchema>;
 
 /**
  * - `busy`: the node has too many cuts open.
- * - `contended`: another cut is holding a partition.
+ * - `contended`: another cut is holding a partition, or readers have used up their share of pauses.
  * - `not_leader`: the node does not lead a partition, or could not confirm that it does.
  * - `slow`: a partition had not applied its log when the pause ended.
  * - `changed`: a partition committed an entry between the rounds.
@@ -158,6 +167,14 @@ const shutdownReply = (): SourceFailure => failed('gone');
 export const holdRpc = defineRpc({
   name: 'backup.hold',
   request: holdSchema,
+  response: holdResponseSchema,
+  shutdownReply,
+});
+
+/** Begins a cut for readers (`../snapshots/shared-cuts.ts`). It has a name of its own, which a node of 0.9 refuses. */
+export const readersHoldRpc = defineRpc({
+  name: 'view.hold',
+  request: v.object({ ...holdSchema.entries, readers: v.array(cutReaderSchema) }),
   response: holdResponseSchema,
   shutdownReply,
 });

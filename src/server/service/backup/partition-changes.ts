@@ -12,6 +12,7 @@ import type { HeldState } from '../../../cluster/replica/write/write-hold.ts';
 import { ownsKey } from '../../../core/kv/range-record.ts';
 import { lockName } from '../../../core/kv/transaction-table.ts';
 import { isExpired, type KeyValue, type StateWrite } from '../../../core/kv/types.ts';
+import type { StateView } from '../../../core/ports/storage.ts';
 import { deletion, type ChangesUnknown, type LogMark, type BackupPage, type BackupPageLimits } from './messages.ts';
 
 export interface ChangeSources {
@@ -82,7 +83,7 @@ export async function changedKeys(
 
 /** `from` is empty, or the `next` of a page. Rejects if storage fails. */
 export async function changesPage(
-  { view, logTime }: HeldState,
+  { view, logTime }: { readonly view: StateView; readonly logTime: number },
   names: readonly string[],
   { from, limit, bytesMax }: BackupPageLimits & { readonly from: Uint8Array },
 ): Promise<BackupPage> {

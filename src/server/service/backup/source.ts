@@ -4,13 +4,16 @@ import type { Config } from '../../../config/config.ts';
 import { sleep, type Clock } from '../../../base/clock.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { RpcRegistry } from '../../../network/rpc/server.ts';
-import { HeldPartition, type CutReplica } from './held-partition.ts';
+import { PauseBudget } from '../snapshots/pause-budget.ts';
+import type { ViewRegistry } from '../snapshots/view-registry.ts';
+import { HeldPartition, type CutReaders, type CutReplica } from './held-partition.ts';
 import {
   changesRpc,
   confirmRpc,
   failed,
   holdRpc,
   pageRpc,
+  readersHoldRpc,
   releaseRpc,
   renewRpc,
   type ChangeCount,
@@ -19,6 +22,7 @@ import {
   type CommittedShare,
   type ConfirmCutRequest,
   type ConfirmResponse,
+  type CutReader,
   type HoldRequest,
   type HoldResponse,
   type BackupPage,
@@ -31,6 +35,7 @@ import { sliceBytes, type ChangeBudget } from './partition-changes.ts';
 
 export interface CutSourcePorts {
   readonly replica: (partition: PartitionId) => CutReplica | undefined;
+  readonly views: Pick<ViewRegistry, 'add'>;
   readonly clock: Clock;
   readonly config: Pick<Config, 'limits' | 'transport'>;
   /** Called if a record is corrupt. */
@@ -47,16 +52,21 @@ interface OpenCut {
   readonly confirmByMs: number;
   readonly cancelPause: () => void;
   cancelExpiry: () => void;
+  /** Set in a cut for readers, which ends with its confirmation: when its pause began, and its limit. */
+  readonly readersPause: { readonly beganAt: number; readonly msMax: number } | undefined;
 }
 
 export class CutSource {
   readonly #ports: CutSourcePorts;
   readonly #pageLimits: BackupPageLimits;
   readonly #cuts = new Map<string, OpenCut>();
+  readonly #readersBudget: PauseBudget;
   #stopped = false;
 
   constructor(ports: CutSourcePorts) {
     this.#ports = ports;
+    // The coordinator keeps to the same budget. The slack is for two that alternate after a change of leader.
+    this.#readersBudget = new PauseBudget(ports.clock, { slack: 2 });
     // A page must fit in a frame: half of it is for keys and values, and a quarter for everything else.
     const { frameBytesMax } = ports.config.transport;
     const overheadBytes = ports.config.limits.contentTypeBytesMax + 32;
@@ -67,11 +77,15 @@ export class CutSource {
   }
 
   get openCuts(): number {
-    return this.#cuts.size;
+    return this.#cuts
+      .values()
+      .filter(({ readersPause }) => readersPause === undefined)
+      .toArray().length;
   }
 
   register(server: RpcRegistry): void {
     server.register(holdRpc, (request) => this.#hold(request));
+    server.register(readersHoldRpc, (request) => this.#hold(request, request.readers));
     server.register(confirmRpc, (request) => this.#confirm(request));
     server.register(changesRpc, (request) => this.#reading(request.cut, this.#findChanges(request)));
     server.register(pageRpc, (request) => this.#reading(request.cut, this.#page(request)));
@@ -84,13 +98,19 @@ export class CutSource {
     for (const id of this.#cuts.keys()) this.#release(id);
   }
 
-  async #hold({ cut: id, partitions: wanted, pauseMs: askedMs }: HoldRequest): Promise<HoldResponse> {
+  async #hold(
+    { cut: id, partitions: wanted, pauseMs: askedMs }: HoldRequest,
+    readers?: readonly CutReader[],
+  ): Promise<HoldResponse> {
     const { clock, replica } = this.#ports;
     if (this.#stopped || this.#cuts.has(id)) return failed('gone');
-    if (this.#cuts.size >= backupLimits.concurrentMax) return failed('busy');
+    if (readers === undefined && this.openCuts >= backupLimits.concurrentMax) return failed('busy');
+    if (readers !== undefined && this.#readersBudget.waitMs() > 0) return failed('contended');
     const replicas = [...new Set(wanted)].map(replica);
     if (!replicas.every((one) => one !== undefined)) return failed('not_leader');
-    const partitions = new Map(replicas.map((one) => [one.partition, new HeldPartition(one)]));
+    const partitions = new Map(
+      replicas.map((one) => [one.partition, new HeldPartition(one, readers && this.#viewsFor(readers))]),
+    );
     const pauseMs = Math.min(askedMs, backupLimits.pauseMsMax);
     const roundsMs = 2 * (pauseMs + roundMarginMs);
     this.#cuts.set(id, {
@@ -98,6 +118,7 @@ export class CutSource {
       confirmByMs: clock.monotonicMs() + roundsMs,
       cancelPause: clock.after(pauseMs, () => partitions.forEach((partition) => partition.resumeWrites())),
       cancelExpiry: clock.after(roundsMs, () => this.#release(id)),
+      readersPause: readers && { beganAt: clock.monotonicMs(), msMax: pauseMs },
     });
     const held: CommittedShare[][] = [];
     for (const partition of partitions.values()) {
@@ -108,6 +129,18 @@ export class CutSource {
     return { type: 'held', shares: held.flat() };
   }
 
+  #viewsFor(readers: readonly CutReader[]): CutReaders {
+    return {
+      openViews: (held, amendments) => {
+        const position = held.position();
+        for (const { id, owner, from, to } of readers) {
+          const bounds = { from, to: to ?? undefined };
+          this.#ports.views.add({ id, owner, bounds, position, ...held.openRangeView(bounds, amendments) });
+        }
+      },
+    };
+  }
+
   async #confirm({ cut: id, shares }: ConfirmCutRequest): Promise<ConfirmResponse> {
     const cut = this.#cuts.get(id);
     if (cut === undefined) return failed('gone');
@@ -115,7 +148,8 @@ export class CutSource {
     const failure = results.find((result) => 'reason' in result);
     if (failure !== undefined) return this.#fail(id, failure);
     if (!this.#cuts.has(id)) return failed('gone');
-    this.#renew(id);
+    if (cut.readersPause === undefined) this.#renew(id);
+    else this.#release(id);
     return { type: 'confirmed', partitions: results as PartitionCut[] };
   }
 
@@ -175,6 +209,8 @@ export class CutSource {
     cut.cancelPause();
     cut.cancelExpiry();
     for (const partition of cut.partitions.values()) partition.close();
+    const pause = cut.readersPause;
+    if (pause) this.#readersBudget.charge(Math.min(pause.msMax, this.#ports.clock.monotonicMs() - pause.beganAt));
     return null;
   }
 }

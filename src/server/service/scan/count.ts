@@ -1,6 +1,6 @@
 /**
- * Counts the keys of a range at the partitions' leaders, in bounded steps. Like a scan, each step is linearizable and
- * the whole is not a snapshot. Steps cover disjoint parts of the range, so no key is counted twice.
+ * Counts the keys of a range at the partitions' leaders, in bounded steps. Steps cover disjoint parts of the range, so
+ * no key is counted twice. `at-instant.ts` makes them all show one instant.
  *
  * The partitions are finished one after the other, which keeps the cursor small and the load even. Their first few
  * steps run together, so that the round trips of a short range do not grow with the partitions.

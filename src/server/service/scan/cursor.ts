@@ -4,6 +4,7 @@
  */
 import { createHash } from 'node:crypto';
 import { afterFolder, afterKey, folderOf, isEmptyRange } from '../../../core/kv/folders.ts';
+import { isWithin } from '../../../core/kv/key-bounds.ts';
 import { refusal, type Refusal } from '../refusal.ts';
 import type { DeliveredPage } from './page.ts';
 import type { ScanQuery } from './merge.ts';
@@ -54,10 +55,6 @@ export function startAfter(query: ScanQuery, key: Buffer): ScanQuery {
   const rest = folder === undefined ? afterKey(query, key) : afterFolder(query, folder);
   if (isEmptyRange(rest)) return { ...query, to: query.from };
   return isWithin(rest, query) ? rest : query;
-}
-
-function isWithin({ from, to }: ScanQuery, outer: ScanQuery): boolean {
-  return from.compare(outer.from) >= 0 && (outer.to === undefined || (to !== undefined && to.compare(outer.to) <= 0));
 }
 
 function encode(version: number, query: ScanQuery, key: Uint8Array): string {

@@ -47,8 +47,8 @@ export type ScanEvent =
   | { readonly type: 'items'; readonly items: readonly ScanItem[] }
   /** `more`: the limit was reached, and the range may have keys after the last item. */
   | { readonly type: 'end'; readonly more: boolean }
-  /** A refusal means that the caller has lost access. */
-  | { readonly type: 'failed'; readonly outcome: KvOutcome | Refusal };
+  /** `snapshot` is the id with which to read the rest at the same instant. */
+  | { readonly type: 'failed'; readonly outcome: KvOutcome | Refusal; readonly snapshot?: string };
 
 /**
  * A page ends at its limit or at `limits.scanPageBytesMax`. One deadline covers all of it. Folders, expired keys and

@@ -5,7 +5,7 @@
  * The parts, from the caller down:
  *
  * - `delivery.ts` calls `scan`, and turns its items into the client's page or stream. It waits for a locked key, and
- *   starts another merge after a split. `cursor.ts` lets a later request continue, and `snapshot.ts` validates a page.
+ *   starts another merge after a split. `cursor.ts` lets a later request continue, and `at-instant.ts` makes all reads show one instant.
  * - `scan` keeps the next key of each partition in a `KeyHeap`, and delivers the first of them.
  * - A `Stream` buffers the items of one partition, and knows where its next page starts. When one has run dry (its
  *   buffer is empty), `readAhead` refills all that have at most a quarter of a page left.
@@ -15,7 +15,7 @@
  *
  * - Every partition's next key is known whenever an item is delivered, so no key is skipped.
  * - A page starts right after the previous one, so no key is repeated, even across leader changes.
- * - Each page is linearizable, but the whole scan is not a snapshot.
+ * - The merge does not make its pages show one moment. That is up to the ports through which it reads.
  * - A partition buffers at most one page and a quarter, apart from *oversized* values, which are larger than a page.
  *
  * A stream that has no item to offer takes part in the merge with a `Placeholder` key:

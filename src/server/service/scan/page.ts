@@ -13,6 +13,10 @@ export interface DeliveredPage {
   readonly more: boolean;
   /** Set if the page ends among expired keys. The next one starts after this key. */
   readonly passed?: Uint8Array | undefined;
+  /** The page shows one instant. */
+  readonly isInstant?: true;
+  /** The id with which to read the rest at the same instant. See `AtInstant.hold`. */
+  readonly snapshot?: string | undefined;
   readonly mark?: ScanMark;
   /** With `mark`: the page comes from a single read of one partition. */
   readonly isOneRead?: boolean;

@@ -12,6 +12,7 @@ const config = { cors: { origins: ['https://first.test', listed] } };
 
 /** Add a route here only if a web page may call it. */
 const dataRoutes = new Set([
+  ...['/v1/snapshots', '/v1/snapshots/renew', '/v1/snapshots/get'],
   ...['/v1/kv', '/v1/kv/', '/v1/kv64/', '/v1/count', '/v1/batch', '/v1/batches', '/v1/txn', '/v1/sessions'],
   ...['/v1/leases', '/v1/leases/', '/v1/leases/keepalive', '/v1/leases/{id}/keepalive', '/v1/locks', '/v1/locks/'],
   ...['/v1/watch', '/v1/watch/cursor', '/set', '/set/', '/put', '/get', '/get/', '/delete'],

@@ -20,6 +20,7 @@ const held = {
   range: { revisionBase: 0, children: [] },
   logTime: 1000,
   commits: [],
+  openView: () => ({ amend: () => undefined, close: () => undefined }),
   finish: () => ({ writes: [], state: { keys: 0, bytes: 0, expiring: 0 } }),
 } as unknown as HeldState;
 

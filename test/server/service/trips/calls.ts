@@ -3,7 +3,7 @@ import { expect } from 'vitest';
 import type { Operation } from '../../../../src/core/kv/commands/operation.ts';
 import type { PutOperation } from '../../../../src/core/kv/commands/put.ts';
 import { unconditional } from '../../../../src/core/kv/types.ts';
-import type { KvService, MarkOptions } from '../../../../src/server/service/kv-service.ts';
+import type { KvService } from '../../../../src/server/service/kv-service.ts';
 import { RequestMemory } from '../../../../src/server/service/memory-budget.ts';
 import type { DeliveredPage } from '../../../../src/server/service/scan/page.ts';
 import type { WatchTarget } from '../../../../src/server/service/watch/cursor.ts';
@@ -60,7 +60,7 @@ export function scanPage(
   kv: KvService,
   prefix: string,
   limit: number,
-  options: MarkOptions = {},
+  options: { marked?: boolean; hold?: 'always' } = {},
 ): Promise<DeliveredPage> {
   const request = { query: prefixQuery(Buffer.from(prefix)), limit, ...options };
   return expectType('page', kv.scanPage(request, context, new RequestMemory(kv.memory)));

@@ -59,12 +59,20 @@ describe('round trips of scans and watches', () => {
     expect(trips).toEqual({ one: [1, 1], twelve: [1, 1] });
   });
 
-  it('a snapshot page', async () => {
+  it('the only page of a scan', async () => {
     const trips = await tripsOf(async ({ kv, name }) => {
       await fill(kv, name, 10);
-      return async () => expect((await scanPage(kv, name, 1000, { snapshot: true })).items).toHaveLength(10);
+      return async () => expect((await scanPage(kv, name, 1000, { hold: 'always' })).items).toHaveLength(10);
     });
-    expect(trips).toEqual({ one: [1, 1], twelve: [2, 2] });
+    expect(trips).toEqual({ one: [1, 1], twelve: [1, 1] });
+  });
+
+  it('the first page of a longer scan, which opens its views', async () => {
+    const trips = await tripsOf(async ({ kv, name }) => {
+      await fill(kv, name, 30);
+      return async () => expect((await scanPage(kv, name, 20, { hold: 'always' })).snapshot).toBeDefined();
+    });
+    expect(trips).toEqual({ one: [2, 2], twelve: [2, 2] });
   });
 
   it('a stream of 1,000 keys', async () => {

@@ -136,12 +136,13 @@ export class MetadataClients {
   async #readPage({ range, isTagged }: Round): Promise<void> {
     const { random } = this.#options;
     const snapshot = !isTagged || random.chance(0.25);
+    const consistency = snapshot ? 'snapshot' : 'latest';
     const query = this.#drawQuery(range);
     const checks = range.beginRead();
     const page = await this.#call({
       limits: snapshot && random.chance(0.5) ? { scanPieceKeysMax: 2 } : inOneRead,
-      ...delayOfOne(random, snapshot ? ['range', 'unchanged'] : []),
-      run: (kv, memory) => kv.scanPage({ query, limit: wholeLimit, snapshot }, context(), memory),
+      ...delayOfOne(random, snapshot ? ['range'] : []),
+      run: (kv, memory) => kv.scanPage({ query, limit: wholeLimit, consistency }, context(), memory),
     });
     if (page?.type !== 'page' || page.more) return;
     checks.oneMoment(snapshot ? 'a snapshot page' : 'a page of one partition', seenIn(page.items, query));

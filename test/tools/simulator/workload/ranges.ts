@@ -44,6 +44,7 @@ export function rangeClients(options: TransactionWorkloadOptions): RangeClients 
 async function readPage(options: TransactionWorkloadOptions, request: PageRequest): Promise<RangePage | undefined> {
   const { random, nodes, trace } = options;
   const { prefix, reverse, cursor, limit, snapshot, isFinal = false } = request;
+  const consistency = snapshot ? 'snapshot' : 'latest';
   const whole = prefixQuery(Buffer.from(prefix), reverse);
   const query = cursor === undefined ? whole : resumeScan(whole, cursor);
   if ('type' in query) throw new Violation('transactions', `a cursor of ${prefix} was refused: ${query.detail}`);
@@ -51,9 +52,9 @@ async function readPage(options: TransactionWorkloadOptions, request: PageReques
     node: pickReady(random, nodes),
     // A partition is often read several times for one page.
     limits: !isFinal && random.chance(0.5) ? { scanPieceKeysMax: 2 } : {},
-    ...delayOfOne(random, snapshot && !isFinal ? ['range', 'unchanged'] : []),
+    ...delayOfOne(random, snapshot && !isFinal ? ['range'] : []),
     waitMs: 2 * timeoutMs,
-    run: (kv, memory) => kv.scanPage({ query, limit, snapshot, marked: true }, clientContext(timeoutMs), memory),
+    run: (kv, memory) => kv.scanPage({ query, limit, consistency, marked: true }, clientContext(timeoutMs), memory),
   });
   trace.text(page?.type ?? 'lost');
   if (page?.type !== 'page') return undefined;

@@ -152,6 +152,10 @@ export function observedStorage(
       scheduler.maySettlePromises();
       return storage.openView(partition);
     },
+    openRangeView: (partition, options) => {
+      scheduler.maySettlePromises();
+      return storage.openRangeView(partition, options);
+    },
     openBarrier: (partition, index) => {
       const barrier = storage.openBarrier(partition, index);
       if (barrier === undefined) return undefined;
