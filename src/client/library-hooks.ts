@@ -15,15 +15,6 @@ export const flexibleSizeMark = Symbol.for('flotilla.flexibleSize');
  */
 export const flexibleSize = { [flexibleSizeMark]: true } as const;
 
-/**
- * A function under this symbol in the options of `scan` gets the mark of each page, before the page's items. Unlike
- * `page`, a scan reads ahead and holds a bounded number of bytes.
- */
-export const rangeMarkListener = Symbol.for('flotilla.rangeMarkListener');
-
-/** The symbols that a copy of a listing's options must keep. */
-export const listingHooks = [flexibleSizeMark, rangeMarkListener] as const;
-
 export const verifiedByReaderMark = Symbol.for('flotilla.verifiedByReader');
 
 /**

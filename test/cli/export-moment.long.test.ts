@@ -1,8 +1,9 @@
-/** An export shows one moment, or fails. Transfers between two accounts commit at the worst time: between two reads. */
-import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
+/** An export or a listing shows one moment, or fails. Transfers between two accounts commit at the worst time: between two reads. */
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { connect } from '../../src/client/connect.ts';
+import { Snapshot } from '../../src/client/snapshot.ts';
 import { Store } from '../../src/client/store.ts';
 import { startCluster, type SecureTestCluster } from '../start-cluster.ts';
 import { runInProcess } from './in-process.ts';
@@ -10,16 +11,13 @@ import type { Finished } from './program.ts';
 
 let cluster: SecureTestCluster;
 let store: Store;
-let temporary: string;
 const tokens = { admin: '', backup: '', reader: '' };
 beforeAll(async () => {
-  // With two keys in a page, the accounts are in different pages, and a range has more marks than one request takes.
+  // With two keys in a page, the accounts are in different pages.
   cluster = await startCluster({ nodes: 1, partitions: 3, secure: true, settings: { limits: { scanKeysMax: 2 } } });
   store = connect(cluster.nodes[0]!.url, { tls: { ca: cluster.ca }, token: cluster.token, timeoutMs: 60_000 });
-  temporary = join(cluster.dataRoot, 'tmp');
-  mkdirSync(temporary);
   writeFileSync(join(cluster.dataRoot, 'ca.pem'), cluster.ca);
-  await store.auth.putRole('reader', { read: ['bank/', 'wide/'] });
+  await store.auth.putRole('reader', { read: ['bank/', 'vault/'] });
   tokens.admin = cluster.token;
   tokens.backup = (await store.auth.createToken({ name: 'backup', roles: ['backup'] })).token;
   tokens.reader = (await store.auth.createToken({ name: 'reader', roles: ['reader'] })).token;
@@ -37,22 +35,28 @@ function flotilla(words: readonly string[], role: keyof typeof tokens, input = '
     FLOTILLA_SERVER: cluster.nodes[0]!.url,
     FLOTILLA_CA: 'ca.pem',
     FLOTILLA_TOKEN: tokens[role],
-    TMPDIR: temporary,
   };
   return runInProcess([...words, '--timeout', '60s'], { environment, input, cwd: cluster.dataRoot });
 }
 
-/** Runs `write` whenever a scan of values has yielded `key`, at most `times` times. */
-function afterReading(key: string, write: () => Promise<unknown>, times = Infinity): void {
-  const scan = Reflect.get(Store.prototype, 'scan');
+/** Runs `write` whenever a scan of the store or of a snapshot has yielded `key`, at most `times` times. */
+function afterReading(key: string, write: (reader: Store | Snapshot) => Promise<unknown>, times = Infinity): void {
   let left = times;
-  async function* interrupted(this: Store, ...given: Parameters<Store['scan']>): AsyncGenerator<{ key: unknown }> {
-    for await (const item of scan.apply(this, given)) {
-      yield item;
-      if (item.key === key && 'value' in item && left-- > 0) await write();
+  for (const prototype of [Store.prototype, Snapshot.prototype] as Store[]) {
+    const scan = Reflect.get(prototype, 'scan');
+    async function* interrupted(this: Store, ...given: Parameters<Store['scan']>): AsyncGenerator<{ key: unknown }> {
+      for await (const item of scan.apply(this, given)) {
+        yield item;
+        if (item.key === key && left-- > 0) await write(this);
+      }
     }
+    vi.spyOn(prototype, 'scan').mockImplementation(interrupted as never);
   }
-  vi.spyOn(Store.prototype, 'scan').mockImplementation(interrupted as never);
+}
+
+async function loseSnapshot(reader: Store | Snapshot): Promise<void> {
+  await transfer();
+  await (reader as Snapshot).release();
 }
 
 function transfer(): Promise<unknown> {
@@ -70,63 +74,53 @@ function recordsOf(output: string): { key: string; value: string }[] {
 
 const totalOf = (output: string): number => recordsOf(output).reduce((sum, { value }) => sum + Number(value), 0);
 
+const uncountedLeases = 'flotilla: Leases are not carried over: omitted any leased keys.\n';
+
 it.each([
   ['admin', ['bank/']],
-  ['admin', ['--prefix', 'bank/a', '--prefix', 'bank/z']],
+  ['admin', ['--prefix', 'bank/z', '--prefix', 'bank/a']],
   ['admin', []],
   ['backup', ['bank/']],
+  ['backup', []],
+  ['reader', ['bank/']],
+  ['reader', ['--prefix', 'vault/', '--prefix', 'bank/z', '--prefix', 'bank/a']],
 ] as const)('the %s token exports %j as one moment, however often it changes', async (role, words) => {
   afterReading('bank/a', transfer);
   const { code, stdout, stderr } = await flotilla(['export', ...words], role);
-  expect([code, stderr]).toEqual([0, '']);
-  expect(totalOf(stdout)).toBe(100);
+  expect([code, stderr]).toEqual([0, role === 'backup' ? uncountedLeases : '']);
+  expect([totalOf(stdout), (await store.get('bank/z'))?.text()]).toEqual([100, '55']);
   const keys = recordsOf(stdout).map(({ key }) => key);
   expect([keys, keys.includes('other')]).toEqual([keys.toSorted(), words.length === 0]);
 });
 
-it('a cut has the same lines as a scan, and does not count as a backup', async () => {
+it('the backup role gets the same lines as a reader, also after a page of only leased keys', async () => {
   await store.set('bank/f1', Buffer.of(0, 0xff), { contentType: 'image/png' });
   onTestFinished(() => store.set('bank/f1', '0').then(() => undefined));
-  const backup = vi.spyOn(Store.prototype, 'backup');
-  const scanned = await flotilla(['export', 'bank/'], 'admin');
-  expect(backup, 'a quiet prefix pauses no writes').not.toHaveBeenCalled();
-  expect(await flotilla(['export', 'bank/'], 'backup')).toEqual(scanned);
-  expect(backup.mock.calls).toEqual([[expect.objectContaining({ confirm: true, credentials: false })]]);
+  await using lease = await store.lease({ ttl: '1h' });
+  await Promise.all([1, 2, 3, 4].map((at) => store.set(`bank/held${at}`, '0', { lease })));
+  const read = await flotilla(['export', 'bank/'], 'reader');
+  expect([recordsOf(read.stdout).length, read.stderr]).toEqual([5, expect.stringContaining('omitted 4 leased keys')]);
+  expect(await flotilla(['export', 'bank/'], 'backup')).toEqual({ ...read, stderr: uncountedLeases });
 });
 
-it('a cut that breaks off is taken again', async () => {
-  const backup = Reflect.get(Store.prototype, 'backup');
-  vi.spyOn(Store.prototype, 'backup').mockImplementationOnce(async function* (this: Store, options) {
-    const chunks: Uint8Array[] = [];
-    for await (const chunk of backup.call(this, options)) chunks.push(chunk);
-    yield Buffer.concat(chunks).subarray(0, -10);
-  });
-  const { code, stdout } = await flotilla(['export', 'bank/'], 'backup');
-  expect([code, recordsOf(stdout).length]).toEqual([0, 5]);
+it('an export into a file starts again if its snapshot is lost', async () => {
+  afterReading('bank/a', loseSnapshot, 2);
+  const { code, stdout } = await flotilla(['export', 'bank/', '-o', 'again.jsonl'], 'reader');
+  expect([code, stdout]).toEqual([0, 'exported 5 keys\n']);
+  const records = recordsOf(readFileSync(join(cluster.dataRoot, 'again.jsonl'), 'utf8'));
+  expect(records.map(({ value }) => value)).toEqual(['40', '0', '0', '0', '60']);
 });
 
-it('another token reads again after a change', async () => {
-  afterReading('bank/a', transfer, 1);
-  const { code, stdout } = await flotilla(['export', 'bank/'], 'reader');
-  expect([code, totalOf(stdout)]).toEqual([0, 100]);
-});
-
-it('another token fails if its range keeps changing, and leaves nothing that imports', async () => {
-  afterReading('bank/a', transfer);
+it('an export whose snapshots are all lost fails, and leaves nothing that imports', async () => {
+  afterReading('bank/a', loseSnapshot);
   const { code, stdout, stderr } = await flotilla(['export', 'bank/'], 'reader');
-  expect([code, stdout]).toEqual([4, expect.not.stringContaining('bank/')]);
-  expect(stderr).toMatch(/backup.*--no-atomic/);
+  expect([code, stderr]).toEqual([4, expect.stringMatching(/snapshot.*is gone.*--no-atomic/)]);
   const whole = (await flotilla(['export', 'bank/f'], 'reader')).stdout;
   for (const input of [stdout, stdout + whole, whole + stdout]) {
     expect((await flotilla(['import', '-', '--dry-run'], 'admin', input)).stderr).toContain('truncated');
   }
   expect((await flotilla(['export', 'bank/', '-o', 'torn.jsonl'], 'reader')).code).toBe(4);
-  expect(existsSync(join(cluster.dataRoot, 'torn.jsonl'))).toBe(false);
-});
-
-it('writes outside the range do not matter', async () => {
-  afterReading('bank/a', () => store.set('other', '0'));
-  expect((await flotilla(['export', 'bank/'], 'reader')).code).toBe(0);
+  expect(readdirSync(cluster.dataRoot).filter((name) => name.includes('torn'))).toEqual([]);
 });
 
 it('--no-atomic reads once, whatever changes', async () => {
@@ -143,21 +137,31 @@ it.each([
   expect([code, stderr]).toEqual([6, expect.stringContaining(remedy)]);
 });
 
-it('checks every page of a long range', async () => {
-  await Promise.all(Array.from({ length: 230 }, (_, at) => store.set(`wide/${100 + at}`, '0')));
-  afterReading('wide/329', () => store.set('wide/329', '1'), 1);
-  const { code, stdout } = await flotilla(['export', 'wide/'], 'reader');
-  expect([code, recordsOf(stdout).length, totalOf(stdout)]).toEqual([0, 230, 1]);
-  await store.deletePrefix('wide/');
+it.each([
+  [[], '50'],
+  [['--consistency', 'latest'], '55'],
+])('scan %j shows the last account with %s', async (flags, value) => {
+  afterReading('bank/a', transfer);
+  const { stdout } = await flotilla(['scan', 'bank/', '--values', ...flags], 'reader');
+  expect(stdout).toBe(`bank/a\t50\nbank/f1\t0\nbank/f2\t0\nbank/f3\t0\nbank/z\t${value}\n`);
 });
 
-it('sorts more than its memory holds on disk, and removes the files', async () => {
-  const value = 'v'.repeat(1_000_000);
-  const keys = Array.from({ length: 36 }, (_, at) => `large/${10 + at}`);
-  await Promise.all(keys.map((key) => store.set(key, value, { ttl: '1h', contentType: 'text/plain' })));
-  const { stdout } = await flotilla(['export', 'large/'], 'backup');
-  expect(recordsOf(stdout).map((record) => ({ ...record, value: record.value === value }))).toEqual(
-    keys.map((key) => ({ key, value: true, contentType: 'text/plain', ttlMs: expect.any(Number) as number })),
-  );
-  expect(readdirSync(temporary)).toEqual([]);
+it('the pages of scan --marks show one moment, and their marks notice a change since then', async () => {
+  // The command reads 1,000 keys in each call of `page`.
+  const fillers = Array.from({ length: 1000 }, (_, at) => ({ op: 'put', key: `bank/m${at}`, value: '0' }) as const);
+  const wide = await startCluster({ nodes: 1, partitions: 3 });
+  onTestFinished(() => wide.close());
+  await using writer = connect(wide.nodes[0]!.url, { timeoutMs: 60_000 });
+  await writer.txn({ then: fillers });
+  await writer.set('bank/z', 'before');
+  for (const prototype of [Store.prototype, Snapshot.prototype] as Store[]) {
+    const page = Reflect.get(prototype, 'page');
+    vi.spyOn(prototype, 'page').mockImplementationOnce(async function (this: Store, ...given) {
+      return page.apply(this, given).finally(() => writer.set('bank/z', 'after'));
+    });
+  }
+  const words = ['scan', 'bank/', '--values', '--marks', '--timeout', '60s', '--server', wide.nodes[0]!.url];
+  const [last, marks] = (await runInProcess(words)).stdout.trim().split('\n').slice(-2);
+  expect(last).toBe('bank/z\tbefore');
+  expect((await writer.txn(JSON.parse(marks!) as { ranges: string[] })).succeeded).toBe(false);
 });

@@ -25,7 +25,7 @@ function addExport(program: Command): void {
     .on('option:prefix', (value: string | null) => given.push(value))
     .addOption(literalOption())
     .option('-o, --output <file>', 'write to this file, which appears only when it is complete')
-    .option('--no-atomic', 'read each key at another moment: pauses no writes, but may show part of a transaction')
+    .option('--no-atomic', 'read the latest state of each key: needs no snapshot, but may show part of a transaction')
     .action(async (argument: string | undefined, flags: ExportFlags) => {
       const values = given.filter((value) => value !== null);
       // A --prefix without a value only marks the argument as a prefix, as in etcdctl.

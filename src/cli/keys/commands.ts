@@ -131,15 +131,8 @@ function addScan(program: Command): void {
     .option('--limit <count>', 'maximum number of keys', countNumber)
     .option('--reverse', 'list in descending order')
     .addOption(mayBeEmpty(new Option('--after <key>', 'continue after this key or folder')))
-    .addOption(
-      new Option('--consistency <level>', 'snapshot lists one moment, and fails beyond 10,000 keys or 8 MiB').choices([
-        'linearizable',
-        'snapshot',
-      ]),
-    )
-    .addOption(
-      new Option('--marks', 'end with a line of JSON that holds the "ranges" for txn').conflicts('consistency'),
-    )
+    .addOption(consistencyOption())
+    .option('--marks', 'end with a line of JSON that holds the "ranges" for txn')
     .action(async (argument: string | undefined, flags: ScanFlags & PrefixOption) => {
       if (flags.values === true && flags.keysOnly === true) {
         program.error('flotilla: use either --values or --keys-only, not both');
@@ -156,10 +149,16 @@ function addCount(program: Command): void {
     .addOption(mayBeEmpty(new Option('--start <key>', 'only keys from this one on')))
     .addOption(mayBeEmpty(new Option('--after <key>', 'only keys after this one')))
     .option('--end <key>', 'only keys before this one')
+    .addOption(consistencyOption())
     .action(async (argument: string | undefined, flags: CountFlags & PrefixOption) => {
       const { runCount } = await import('./run.ts');
       await runCount(argumentOrPrefix(program, argument, flags), flags);
     });
+}
+
+function consistencyOption(): Option {
+  const description = 'latest reads each key as it is by then, instead of all at one moment';
+  return new Option('--consistency <level>', description).choices(['linearizable', 'snapshot', 'latest']);
 }
 
 function addWatch(program: Command): void {

@@ -2,9 +2,11 @@
 import { isUtf8 } from 'node:buffer';
 import { rangesMax } from '../../api/limits.ts';
 import { givenPutOptions } from '../../api/put-options.ts';
-import type { Entry, Key, PageOptions, ScanEntry, ScanFolder, ScanKey, Store } from '../../client/connect.ts';
-import { invalidArgument } from '../../client/flotilla-error.ts';
-import type { IncrementOptions, SetOptions } from '../../client/options.ts';
+import { shellQuote } from '../../base/platform.ts';
+import type { Entry, Key, PageOptions, ScanEntry, ScanFolder, ScanKey, Snapshot, Store } from '../../client/connect.ts';
+import { hasCode, invalidArgument } from '../../client/flotilla-error.ts';
+import type { IncrementOptions, ScanOptions, SetOptions } from '../../client/options.ts';
+import { withSnapshotAdvice } from '../session/lost-snapshot.ts';
 import { exitCodes, line, print, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { escapeField } from '../terminal/escape.ts';
 import { flexibleSize } from '../../client/library-hooks.ts';
@@ -15,26 +17,28 @@ import { readValue, type ValueFlags } from './put-value.ts';
 export type PutFlags = ClientFlags & SetOptions & ValueFlags;
 export type IncrementFlags = ClientFlags & IncrementOptions;
 
-export interface CountFlags extends ClientFlags, LiteralFlags {
+type ConsistencyFlags = Pick<ScanOptions, 'consistency'>;
+
+export interface CountFlags extends ClientFlags, LiteralFlags, ConsistencyFlags {
   readonly start?: string;
   readonly after?: string;
   readonly end?: string;
 }
 
-export interface ScanFlags extends ClientFlags, LiteralFlags {
+export interface ScanFlags extends ClientFlags, LiteralFlags, ConsistencyFlags {
   readonly values?: boolean;
   readonly keysOnly?: boolean;
   readonly delimiter?: string;
   readonly limit?: number;
   readonly reverse?: boolean;
   readonly after?: string;
-  readonly consistency?: 'linearizable' | 'snapshot';
   readonly marks?: boolean;
 }
 
 type ListedItem = ScanKey | ScanEntry | ScanFolder;
 
 const markedPageSize = 1000;
+const againOrLatest = 'Run the command again, or pass --consistency latest.';
 
 export async function runPut(key: string, value: string, flags: PutFlags): Promise<void> {
   await withStore(flags, async (store) => {
@@ -95,8 +99,16 @@ export async function runScan(prefix: string | undefined, flags: ScanFlags): Pro
       after,
       consistency,
     });
-    if (flags.marks === true) return printMarked(store, { ...options, keysOnly: !wanted }, flags);
-    await printEntries(store.scan({ ...options, keysOnly: !wanted }), flags);
+    try {
+      if (flags.marks === true) await printMarked(store, { ...options, keysOnly: !wanted }, flags);
+      else await printEntries(store.scan({ ...options, keysOnly: !wanted }), flags);
+    } catch (error) {
+      const lastKey = hasCode(error, 'snapshot_expired') ? error.lastKey : undefined;
+      // An argument cannot hold other bytes than UTF-8.
+      const rest =
+        typeof lastKey === 'string' ? ` To list the rest at another moment, pass --after=${shellQuote(lastKey)}` : '';
+      throw withSnapshotAdvice(error, `The listing is incomplete. ${againOrLatest}${rest}`);
+    }
   });
 }
 
@@ -124,12 +136,14 @@ async function printMarked(
   options: PageOptions & { keysOnly: boolean },
   flags: ScanFlags,
 ): Promise<void> {
+  await using snapshot = await snapshotForPages(store, options);
+  const reader: Pick<Store, 'page'> = snapshot ?? store;
   const ranges: string[] = [];
   let left = options.limit ?? Infinity;
   let cursor: string | undefined;
   do {
     const size = { limit: Math.min(left, markedPageSize), ...flexibleSize };
-    const page = await store.page({ ...options, ...size, cursor, marks: true });
+    const page = await reader.page({ ...options, ...size, cursor, marks: true });
     ranges.push(...(page.marks ?? []));
     if (ranges.length > rangesMax) {
       throw invalidArgument(`The listing needs more than the ${rangesMax} marks that a transaction takes. Narrow it.`);
@@ -141,11 +155,27 @@ async function printMarked(
   await print(line({ ranges }));
 }
 
+/** Undefined if each page shows its own moment: on request, or like a default scan while a member runs 0.9. */
+async function snapshotForPages(
+  store: Store,
+  { prefix = '', consistency }: PageOptions,
+): Promise<Snapshot | undefined> {
+  if (consistency === 'latest') return undefined;
+  try {
+    return await store.snapshot(prefix);
+  } catch (error) {
+    if (hasCode(error, 'feature_not_enabled') && consistency !== 'snapshot') return undefined;
+    throw error;
+  }
+}
+
 export async function runCount(prefix: string | undefined, flags: CountFlags): Promise<void> {
   await withStore(flags, async (store) => {
     await refusePattern(store, prefix, flags);
-    const { start, after, end } = flags;
-    const count = await store.count(definedOnly({ prefix, start, after, end }));
+    const { start, after, end, consistency } = flags;
+    const count = await store.count(definedOnly({ prefix, start, after, end, consistency })).catch((error: unknown) => {
+      throw withSnapshotAdvice(error, againOrLatest);
+    });
     return print(flags.json === true ? line({ count }) : `${count}\n`);
   });
 }

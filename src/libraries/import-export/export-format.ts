@@ -27,34 +27,47 @@ export interface ExportRecord {
   readonly ttlMs: number | undefined;
 }
 
-/** Each method returns one line. */
+/** Collects the lines of records, so that they are checked and written in blocks. */
 export class ExportWriter {
   keys = 0;
+  #pending = '';
   #isAscii = true;
+
+  /** The length of the text that `take` would return. */
+  get pendingLength(): number {
+    return this.#pending.length;
+  }
 
   header(): string {
     return lineOf({ format: exportFormatName, version: exportFormatVersion });
   }
 
-  /** Takes the result of `recordLine`. */
-  record(line: string): string {
+  add(record: ExportRecord): void {
     this.keys += 1;
-    this.#isAscii &&= Buffer.byteLength(line) === line.length;
-    return `${line}\n`;
+    this.#pending += recordLine(record);
   }
 
-  trailer(): string {
-    return lineOf({ end: true, keys: this.keys, encodingCheck: this.#isAscii ? undefined : encodingCheck });
+  /** Returns the lines that have been added since the last call. */
+  take(): string {
+    const text = this.#pending;
+    this.#pending = '';
+    this.#isAscii &&= Buffer.byteLength(text) === text.length;
+    return text;
+  }
+
+  /** Returns the remaining records and the last line. */
+  finish(): string {
+    const rest = this.take();
+    return rest + lineOf({ end: true, keys: this.keys, encodingCheck: this.#isAscii ? undefined : encodingCheck });
   }
 }
 
-/** It has no line end. */
-export function recordLine({ key, value, contentType, ttlMs }: ExportRecord): string {
+function recordLine({ key, value, contentType, ttlMs }: ExportRecord): string {
   // Building an object for `JSON.stringify` would take several times as long.
   const isTyped = contentType !== undefined && contentType !== 'application/octet-stream';
   const typeField = isTyped ? `,"contentType":${JSON.stringify(contentType)}` : '';
   const ttlField = ttlMs === undefined ? '' : `,"ttlMs":${ttlMs}`;
-  return `{${bytesField('key', key)},${bytesField('value', value)}${typeField}${ttlField}}`;
+  return `{${bytesField('key', key)},${bytesField('value', value)}${typeField}${ttlField}}\n`;
 }
 
 /** Control characters other than tab and line ends mark binary data, which JSON would inflate sixfold. */

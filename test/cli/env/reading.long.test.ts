@@ -99,15 +99,14 @@ it.each([
   expect(await env(line)).toEqual(refused(code, cause));
 });
 
-/** Moves 5 from the first account to the last whenever a scan has yielded the first, at most `times` times. */
-async function transferDuringScans(times: number): Promise<void> {
+/** Moves 5 from the first account to the last whenever a scan has yielded the first. */
+async function transferDuringScans(): Promise<void> {
   await setAll({ 'bank/a': '50', 'bank/m': '0', 'bank/n': '0', 'bank/o': '0', 'bank/p': '0', 'bank/z': '50' });
   const scan = Reflect.get(Store.prototype, 'scan');
-  let left = times;
   async function* interrupted(this: Store, ...given: Parameters<Store['scan']>): AsyncGenerator<{ key: unknown }> {
     for await (const item of scan.apply(this, given)) {
       yield item;
-      if (item.key !== 'bank/a' || left-- <= 0) continue;
+      if (item.key !== 'bank/a') continue;
       await store.txn({
         then: [
           { op: 'increment', key: 'bank/a', by: -5 },
@@ -119,50 +118,8 @@ async function transferDuringScans(times: number): Promise<void> {
   vi.spyOn(Store.prototype, 'scan').mockImplementation(interrupted as never);
 }
 
-it('reads again if a transaction commits between two pages', async () => {
-  await transferDuringScans(1);
-  expect(JSON.parse((await env('bank/ --json')).stdout)).toMatchObject({ A: '45', Z: '55' });
-});
-
-/** Runs `interrupt` in place of each `getMany`. It gets that read, and the number of the call. */
-function aroundGetMany(interrupt: <Result>(read: () => Promise<Result>, call: number) => Promise<Result>): void {
-  const getMany = Reflect.get(Store.prototype, 'getMany');
-  let calls = 0;
-  vi.spyOn(Store.prototype, 'getMany').mockImplementation(function (this: Store, ...given) {
-    return interrupt(() => getMany.apply(this, given), ++calls);
-  });
-}
-
-it('reads one moment although the values never rest', async () => {
-  await transferDuringScans(Infinity);
-  aroundGetMany(async (read) => {
-    await store.txn({
-      then: [
-        { op: 'put', key: 'bank/a', value: '1' },
-        { op: 'delete', key: 'bank/m' },
-        { op: 'put', key: 'bank/z', value: '99' },
-      ],
-    });
-    return read().finally(() => store.increment('bank/n'));
-  });
-  expect(await env('bank/ --json')).toEqual(printed('{"A":"1","N":"0","O":"0","P":"0","Z":"99"}\n'));
-});
-
-it.each(['bank/A1', 'bank/b', 'bank/zz'])(
-  'does not miss %s, which exists only while the values are read',
-  async (key) => {
-    await transferDuringScans(Infinity);
-    aroundGetMany(async (read, call) => {
-      if (call > 1) return read();
-      await store.txn({ then: ['bank/m', key].map((one) => ({ op: 'put', key: one, value: 'both' })) });
-      return read().finally(() => store.transaction((tx) => [tx.set('bank/m', 'alone'), tx.delete(key)]));
-    });
-    expect(JSON.parse((await env('bank/ --json')).stdout)).toMatchObject({ M: 'alone' });
-  },
-);
-
-it('prints nothing if new keys keep appearing', async () => {
-  await transferDuringScans(Infinity);
-  aroundGetMany((read, call) => store.set(`bank/new${call}`, '').then(read));
-  expect(await env('bank/')).toEqual(refused(4, 'would not show one moment'));
+it('reads one moment although a transaction commits between two pages of every scan', async () => {
+  await transferDuringScans();
+  expect(JSON.parse((await env('bank/ --json')).stdout)).toMatchObject({ A: '50', Z: '50' });
+  expect((await store.get('bank/z'))?.text()).toBe('55');
 });

@@ -4,7 +4,7 @@ import { gzipSync } from 'node:zlib';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { DumpParser, type DumpOptions, type ImportRecord } from '../../../src/libraries/import-export/dump-parser.ts';
-import { ExportWriter, recordLine, type ExportRecord } from '../../../src/libraries/import-export/export-format.ts';
+import { ExportWriter, type ExportRecord } from '../../../src/libraries/import-export/export-format.ts';
 import { InputError } from '../../../src/libraries/import-export/input-error.ts';
 import { JsonSplitter } from '../../../src/libraries/import-export/json-splitter.ts';
 import { readDump } from '../../../src/libraries/import-export/read-dump.ts';
@@ -45,7 +45,11 @@ function record(key: string | Buffer, value: string | Buffer, more = {}): object
 
 function exported(records: readonly ExportRecord[]): string {
   const writer = new ExportWriter();
-  return writer.header() + records.map((one) => writer.record(recordLine(one))).join('') + writer.trailer();
+  const blocks = records.map((one) => {
+    writer.add(one);
+    return writer.take();
+  });
+  return writer.header() + blocks.join('') + writer.finish();
 }
 
 const binary = Buffer.of(0, 0xff, 0xfe, 0x80);
