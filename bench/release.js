@@ -17,6 +17,11 @@
  * alternating steps, and then take turns in alternating order. Its ratio is the median of the turns' ratios, so a host
  * that changes its speed affects both sides alike.
  *
+ * So do these listings:
+ *
+ *   list-10, list-100, list-10000, count-100   one caller lists or counts that many keys, which nobody writes
+ *   listed                                     32 callers set 1,000 keys, which eight others keep listing
+ *
  * Three more run only if --loads names them. Each call lasts until the mirrors of its client have the write:
  *
  *   mirror   one caller sets a key, which may take 5% longer than in the release
@@ -37,6 +42,7 @@ import { baselineOf } from './lib/checkout.js';
 import { costLoads } from './lib/cost-loads.js';
 import { busyLoads, loads } from './lib/heavy-loads.js';
 import { Helper } from './lib/helper.js';
+import { listingLoads } from './lib/listing-loads.js';
 import { mirrorLoads } from './lib/mirror-loads.js';
 import { inTurn } from './lib/pairs.js';
 import { cpuSeconds, waitBriefly } from './lib/processes.js';
@@ -51,7 +57,7 @@ const cpuRatioMax = 1.03;
 const requestRatioMax = 1.02;
 /** A count of requests hardly varies. */
 const countingTurnsMax = 3;
-const allLoads = { ...loads, ...busyLoads, ...costLoads, ...mirrorLoads };
+const allLoads = { ...loads, ...busyLoads, ...costLoads, ...listingLoads, ...mirrorLoads };
 
 const defaults = {
   costs: false,
@@ -69,8 +75,17 @@ const defaults = {
 /** The two comparisons: their loads, their table, and the goal of a row. */
 const rates = {
   usualLoads: ['sets', 'gets', 'small', 'hot', 'http'],
-  otherLoads: ['scan', 'count', 'large', ...Object.keys(mirrorLoads)],
-  columns: [['load', 7], ['calls/s'], ["release's"], ['ratio'], ['lowest'], ['highest'], ['servers µs'], ["release's"]],
+  otherLoads: ['scan', 'count', 'large', ...Object.keys(listingLoads), ...Object.keys(mirrorLoads)],
+  columns: [
+    ['load', 10],
+    ['calls/s'],
+    ["release's"],
+    ['ratio'],
+    ['lowest'],
+    ['highest'],
+    ['servers µs'],
+    ["release's"],
+  ],
   cellsOf: (row) => [
     row.load,
     ...both(row, 'perSecond', 0),
@@ -143,6 +158,10 @@ export async function compareWithRelease(args) {
   printUnsteady(warmUps);
   const summary = new Bars();
   console.log('');
+  for (const row of rows.filter(({ own }) => 'besidePerSecond' in own)) {
+    const [own, released] = both(row, 'besidePerSecond', 1);
+    console.log(`${row.load}: the other callers made ${own} calls per second, and ${released} in the release`);
+  }
   for (const row of rows) check(summary, row);
   return { flags, rows, warmUps, summary };
 }
@@ -242,12 +261,14 @@ class Side {
   async run(seconds) {
     const before = await this.#target.traffic();
     const cpuBefore = cpuSeconds(this.pids());
-    const { calls, perSecond, cpuMicros, failed, errors } = await this.#clients.ask({ job: 'run', seconds });
+    const result = await this.#clients.ask({ job: 'run', seconds });
+    const { calls, perSecond, besidePerSecond, cpuMicros, failed, errors } = result;
     const serverCpuMicros = (cpuSeconds(this.pids()) - cpuBefore) * 1e6;
     if (failed > 0) throw new Error(`${failed} calls failed on ${this.name}: ${errors.join(', ')}`);
     const after = await this.#target.traffic();
     return {
       perSecond,
+      ...(besidePerSecond !== undefined && { besidePerSecond }),
       clientCpuMicros: cpuMicros / calls,
       serverCpuMicros: serverCpuMicros / calls,
       requests: (after.requests - before.requests) / calls,

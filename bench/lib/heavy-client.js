@@ -5,9 +5,11 @@ import { closedLoop } from './closed-loop.js';
 import { costLoads } from './cost-loads.js';
 import { busyLoads, fill, loads } from './heavy-loads.js';
 import { libraries } from './libraries.js';
+import { listingLoads } from './listing-loads.js';
 import { mirrorLoads } from './mirror-loads.js';
 import { warmUp } from './warm-up.js';
 
+const allLoads = { ...loads, ...busyLoads, ...costLoads, ...listingLoads, ...mirrorLoads };
 const timeoutMs = 60_000;
 /** `etcd3` fails calls at once while its circuit breaker is open, so a caller would spin without this pause. */
 const pauseAfterErrorMs = 10;
@@ -42,10 +44,20 @@ async function attempt(call) {
   return false;
 }
 
-async function runSteady({ callers, call }, seconds) {
-  const result = await closedLoop({ callers, seconds, call: (caller) => attempt(() => call(caller)) });
+/** The calls of `beside` run for the same time, and have a rate of their own. */
+async function runSteady({ callers, call, beside }, seconds) {
+  const [result, other] = await Promise.all([
+    closedLoop({ callers, seconds, call: (caller) => attempt(() => call(caller)) }),
+    beside && runSteady(beside, seconds),
+  ]);
   const { succeeded: calls, cpuMicros } = result;
-  return { calls, seconds: result.seconds, perSecond: calls / result.seconds, cpuMicros };
+  return {
+    calls,
+    seconds: result.seconds,
+    perSecond: calls / result.seconds,
+    cpuMicros,
+    besidePerSecond: other?.perSecond,
+  };
 }
 
 /** A call of a burst may consist of several, or wait without a deadline, so it has a time limit of its own. */
@@ -65,7 +77,7 @@ const jobs = {
   },
 
   async prepare({ name, ...target }) {
-    load = await (loads[name] ?? busyLoads[name] ?? costLoads[name] ?? mirrorLoads[name]).prepare(contextOf(target));
+    load = await allLoads[name].prepare(contextOf(target));
     return { isTimed: load.isTimed, isSteady: load.burst === undefined, warmUpCalls: load.warmUpCalls };
   },
 

@@ -51,14 +51,14 @@ async function waitUntilGone(client, prefix) {
 }
 
 /** A random prefix of 10 ** `digits` preloaded keys, or of all if there are fewer. */
-function anyRange(keys, digits) {
+export function anyRange(keys, digits) {
   const size = 10 ** digits;
   const first = below(Math.max(1, Math.floor(keys / size))) * size;
   return { prefix: keyOf(first).slice(0, -digits), size: Math.min(keys, size) };
 }
 
 /** Prepares a steady load of `clients` with `callersEach`, which repeat `call(client, keys)`. */
-function steady({ clients: count, callersEach = 1, warmUpCalls = sharedWarmUpCalls }, call) {
+export function steady({ clients: count, callersEach = 1, warmUpCalls = sharedWarmUpCalls }, call) {
   return async ({ connectMany, keys }) => {
     const clients = await connectMany(count);
     return { callers: count * callersEach, call: (caller) => call(clients[caller % count], keys), warmUpCalls };
