@@ -15,7 +15,7 @@ export const snapshotRoutes: readonly RouteDescription[] = [
         summary: 'Take a snapshot of a range',
         description:
           'Holds the keys of the range as they are at one instant. Pass the id as `snapshot` to scans and counts, on ' +
-          'any node. The snapshot lasts for `ttlMs` after its last scan or renewal. Every read of it needs a read grant.',
+          'any node. The snapshot lasts for `ttlMs` after its last use. Every read of it needs a read grant.',
         parameters: ['prefix', 'prefixBase64', 'start', 'startBase64', 'end', 'endBase64', 'timeoutMs', 'requestId'],
         responses: [{ ...withId, description: 'The id of the snapshot.' }],
         problems: ['invalid_key', 'feature_not_enabled', ...readProblems],

@@ -138,8 +138,6 @@ export async function countAtInstant(
   if (outcome.type !== 'read') return outcome;
   const { result, reader } = outcome;
   if (reader === undefined) return result;
-  // The partitions are counted one after the other, so the views of the last ones could go unused for too long.
-  snapshots.renewInBackground(reader);
   return { ...result, cursor: `${result.cursor}${idSeparator}${snapshots.format(reader.instant)}` };
 }
 

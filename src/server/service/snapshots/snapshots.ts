@@ -61,6 +61,7 @@ const snapshotExpired = refusal(
   'The snapshot is gone, and its keys have changed since. It was released, went unused for a minute, reached a limit, ' +
     'or was held by a node that is down. Start again, or continue after the last key at another moment.',
 );
+const foundOutdated = refusal('no_leader', 'This node has just found a member that runs 0.9. Retry the request.');
 const invalidId = refusal('invalid_request', 'Invalid snapshot. Pass the id of a snapshot of this cluster unchanged.');
 const outsideSnapshot = refusal(
   'invalid_request',
@@ -73,6 +74,9 @@ export class Snapshots {
   readonly counts: InstantFinder['counts'];
   readonly #ports: InstantPorts;
   readonly #finder: InstantFinder;
+  /** The names of the instants that this node has opened or renewed since `#renewedSince`, in monotonic ms. */
+  readonly #renewed = new Set<string>();
+  #renewedSince = -Infinity;
 
   constructor(ports: InstantPorts) {
     this.#ports = ports;
@@ -96,6 +100,8 @@ export class Snapshots {
     if (tried !== undefined) return tried;
     const deadlineAt = deadlineOf(this.#ports, rest());
     for (;;) {
+      // A node that has just started learns the versions of its peers only as it connects to them.
+      if (this.outdatedMember() !== undefined) return foundOutdated;
       const instant = await this.#finder.hold(read.bounds, { owner: context.principal.id, deadlineAt });
       if ('type' in instant) return { type: 'failed', outcome: instant };
       const reader = await this.#readerOf(instant, rest());
@@ -129,7 +135,9 @@ export class Snapshots {
     if (isRefusal(instant)) return instant;
     if (!isEmptyRange(bounds) && !isWithin(bounds, instant.bounds)) return outsideSnapshot;
     const reader = await this.#readerOf(instant, context);
-    if (reader instanceof InstantReader && isSequential) reader.narrowTo(bounds);
+    if (!(reader instanceof InstantReader)) return reader;
+    if (isSequential) reader.narrowTo(bounds);
+    else if (this.#noteRenewal(instant)) this.#renewInBackground(reader);
     return reader;
   }
 
@@ -146,13 +154,16 @@ export class Snapshots {
     }
     const request = { owner: context.principal.id, deadlineAt: deadlineOf(this.#ports, context) };
     const instant = await this.#finder.hold(bounds, request);
-    return 'type' in instant ? { type: 'failed', outcome: instant } : { type: 'snapshot', id: this.format(instant) };
+    if ('type' in instant) return { type: 'failed', outcome: instant };
+    this.#noteRenewal(instant);
+    return { type: 'snapshot', id: this.format(instant) };
   }
 
   /** The new id is equivalent, but outlives the loss of a node for longer. */
   async renew(instant: Instant, context: RequestContext): Promise<SnapshotIdOutcome> {
     const reader = await this.#readerOf(instant, context);
     if (!(reader instanceof InstantReader)) return reader;
+    this.#noteRenewal(instant);
     const failure = await reader.renew(deadlineOf(this.#ports, context));
     return failure ? { type: 'failed', outcome: failure } : { type: 'snapshot', id: this.format(reader.instant) };
   }
@@ -162,16 +173,10 @@ export class Snapshots {
     const { clock } = this.#ports;
     const renew = (): void => {
       cancel = clock.after(snapshotLimits.renewEveryMs, renew);
-      this.renewInBackground(reader);
+      this.#renewInBackground(reader);
     };
     let cancel = clock.after(snapshotLimits.renewEveryMs, renew);
     return { [Symbol.dispose]: () => cancel() };
-  }
-
-  /** A view that this cannot renew is dealt with by the read that needs it. */
-  renewInBackground(reader: InstantReader): void {
-    const { clock, limits } = this.#ports;
-    void reader.renew(clock.monotonicMs() + limits.requestTimeoutMsDefault);
   }
 
   release({ name, parts }: Instant): void {
@@ -184,6 +189,27 @@ export class Snapshots {
 
   parse(id: string): Instant | Refusal {
     return parseInstant(id, this.#ports.clusterId() ?? '') ?? invalidId;
+  }
+
+  /**
+   * A read renews only the views that it uses, which for a get is one. So this node renews the others now and then.
+   * Returns false if it has done so recently.
+   */
+  #noteRenewal({ name }: Instant): boolean {
+    const now = this.#ports.clock.monotonicMs();
+    if (now - this.#renewedSince >= snapshotLimits.renewEveryMs) {
+      this.#renewed.clear();
+      this.#renewedSince = now;
+    }
+    if (this.#renewed.has(name)) return false;
+    this.#renewed.add(name);
+    return true;
+  }
+
+  /** A view that this cannot renew is dealt with by the read that needs it. */
+  #renewInBackground(reader: InstantReader): void {
+    const { clock, limits } = this.#ports;
+    void reader.renew(clock.monotonicMs() + limits.requestTimeoutMsDefault);
   }
 
   /** Undefined if the read needs views first. */

@@ -34,17 +34,26 @@ export interface HeldView extends NewView {
   readonly openedAt: number;
 }
 
+interface ViewCosts {
+  count: number;
+  /** As of the last sweep. */
+  pinnedBytes: number;
+}
+
+/** The holdings of one token, and the sums of their costs. */
+interface OwnedViews extends ViewCosts {
+  /** The least recently used first. */
+  readonly holdings: Set<Holding>;
+}
+
 /** The views of one instant. */
-interface Holding {
+interface Holding extends ViewCosts {
   readonly id: string;
   readonly owner: string;
   readonly views: Map<PartitionId, HeldView[]>;
   /** Monotonic ms. */
   readonly openedAt: number;
   usedAt: number;
-  count: number;
-  /** As of the last sweep. */
-  pinnedBytes: number;
   /** Set by the first sweep that finds one of its views pinned. */
   pinned: { readonly at: number; readonly spareDiskBytes: number } | undefined;
 }
@@ -58,8 +67,7 @@ export class ViewRegistry {
   readonly closed: Record<CloseCause, number> = { idle: 0, age: 0, count: 0, memory: 0, disk: 0 };
   readonly #ports: ViewRegistryPorts;
   readonly #holdings = new Map<string, Holding>();
-  /** Each token's holdings, the least recently used first. */
-  readonly #byOwner = new Map<string, Set<Holding>>();
+  readonly #byOwner = new Map<string, OwnedViews>();
   #views = 0;
   #cancelSweep: (() => void) | undefined;
   #stopped = false;
@@ -82,9 +90,10 @@ export class ViewRegistry {
     });
     holding.views.getOrInsert(view.origin.partition, []).push({ ...view, openedAt });
     holding.count += 1;
+    this.#ownerOf(holding).count += 1;
     this.#views += 1;
     this.#use(holding);
-    while (this.#views > snapshotLimits.viewsMax) this.#closeLeastUsed('count', ({ count }) => count);
+    while (this.#views > snapshotLimits.viewsMax) this.#closeLeastUsed('count', 'count');
     this.#cancelSweep ??= clock.after(sweepMs, () => this.#sweep());
   }
 
@@ -105,9 +114,11 @@ export class ViewRegistry {
     const holding = this.#holdings.get(id);
     if (holding === undefined) return;
     this.#holdings.delete(id);
-    const owned = this.#byOwner.get(holding.owner);
-    owned?.delete(holding);
-    if (owned?.size === 0) this.#byOwner.delete(holding.owner);
+    const owned = this.#ownerOf(holding);
+    owned.holdings.delete(holding);
+    owned.count -= holding.count;
+    owned.pinnedBytes -= holding.pinnedBytes;
+    if (owned.holdings.size === 0) this.#byOwner.delete(holding.owner);
     this.#views -= holding.count;
     for (const { view } of viewsOf(holding)) view.close();
   }
@@ -120,9 +131,13 @@ export class ViewRegistry {
 
   #use(holding: Holding): void {
     holding.usedAt = this.#ports.clock.monotonicMs();
-    const owned = this.#byOwner.getOrInsertComputed(holding.owner, () => new Set());
-    owned.delete(holding);
-    owned.add(holding);
+    const { holdings } = this.#ownerOf(holding);
+    holdings.delete(holding);
+    holdings.add(holding);
+  }
+
+  #ownerOf({ owner }: Holding): OwnedViews {
+    return this.#byOwner.getOrInsertComputed(owner, () => ({ holdings: new Set(), count: 0, pinnedBytes: 0 }));
   }
 
   #sweep(): void {
@@ -130,14 +145,16 @@ export class ViewRegistry {
     const now = clock.monotonicMs();
     let pinnedBytes = 0;
     for (const holding of this.#holdings.values()) {
-      holding.pinnedBytes = viewsOf(holding).reduce((bytes, { view }) => bytes + (view.pinnedBytes ?? 0), 0);
+      const bytes = viewsOf(holding).reduce((sum, { view }) => sum + (view.pinnedBytes ?? 0), 0);
+      this.#ownerOf(holding).pinnedBytes += bytes - holding.pinnedBytes;
+      holding.pinnedBytes = bytes;
       if (holding.pinnedBytes > 0) holding.pinned ??= { at: now, spareDiskBytes: spareDiskBytes() };
       const cause = this.#causeToClose(holding, now);
       if (cause === undefined) pinnedBytes += holding.pinnedBytes;
       else this.#close(holding, cause);
     }
     while (pinnedBytes > snapshotLimits.memoryBytesMax) {
-      pinnedBytes -= this.#closeLeastUsed('memory', (holding) => holding.pinnedBytes);
+      pinnedBytes -= this.#closeLeastUsed('memory', 'pinnedBytes');
     }
     this.#cancelSweep = this.#holdings.size === 0 ? undefined : clock.after(sweepMs, () => this.#sweep());
   }
@@ -151,16 +168,12 @@ export class ViewRegistry {
     return isDiskLow() || spareDiskBytes() < pinned.spareDiskBytes / 2 ? 'disk' : undefined;
   }
 
-  /** Returns the weight of what it has closed. Some holding must have a weight. */
-  #closeLeastUsed(cause: CloseCause, weightOf: (holding: Holding) => number): number {
-    const totalOf = (owned: ReadonlySet<Holding>): number =>
-      owned.values().reduce((sum, one) => sum + weightOf(one), 0);
-    const owners = [...this.#byOwner.values()];
-    const totals = owners.length === 1 ? [0] : owners.map(totalOf);
-    const heaviest = owners[totals.indexOf(Math.max(...totals))] as ReadonlySet<Holding>;
-    const holding = heaviest.values().find((one) => weightOf(one) > 0) as Holding;
+  /** Returns the cost of what it has closed. Some holding must have such a cost. */
+  #closeLeastUsed(cause: CloseCause, cost: keyof ViewCosts): number {
+    const { holdings } = this.#byOwner.values().reduce((most, one) => (one[cost] > most[cost] ? one : most));
+    const holding = holdings.values().find((one) => one[cost] > 0) as Holding;
     this.#close(holding, cause);
-    return weightOf(holding);
+    return holding[cost];
   }
 
   #close({ id }: Holding, cause: CloseCause): void {
