@@ -31,7 +31,10 @@ export async function observeQueues(store: Store, { partitions }: StoreStatus): 
 async function observeQueue(store: Store, found: FoundQueue): Promise<ObservedQueue> {
   const queue = queueOf(store, found);
   const deadPrefix = new QueueKeys(found.name).prefix('dead');
-  const [dead, workers] = await Promise.all([storeOf(store, found).count(deadPrefix), queue.workers()]);
+  const [dead, workers] = await Promise.all([
+    storeOf(store, found).count(deadPrefix, { consistency: 'latest' }),
+    queue.workers(),
+  ]);
   const status = workers.length === 0 ? await queue.status() : undefined;
   const isStuck = status?.oldestWaitMs !== undefined && status.oldestWaitMs >= stuckAfterMs && !status.paused;
   const stuck = isStuck ? { jobs: status.counts.waiting, waitMs: status.oldestWaitMs } : undefined;

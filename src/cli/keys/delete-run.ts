@@ -60,7 +60,8 @@ export async function runDelPrefix(prefix: string, flags: DelFlags): Promise<voi
   await withStore(flags, async (store) => {
     await refusePattern(store, prefix, flags);
     if (flags.dryRun === true) {
-      const count = await store.count(prefix);
+      // The delete has no single instant either, so its preview is not worth a pause of writes.
+      const count = await store.count(prefix, { consistency: 'latest' });
       return printLines(flags, { prefix, count, dryRun: true }, [summary(count, flags)]);
     }
     const report = ({ deleted, kept, atLeast }: Pruned & DeletePrefixResult): Promise<boolean> =>

@@ -24,7 +24,7 @@ export function notAWildcard(prefix: string): string {
 
 async function hasKnownKey(store: Store, prefix: string): Promise<boolean> {
   try {
-    return (await store.page({ prefix, keysOnly: true, limit: 1 })).entries.length > 0;
+    return (await store.page({ prefix, keysOnly: true, limit: 1, consistency: 'latest' })).entries.length > 0;
   } catch (error) {
     if (hasCode(error, 'forbidden')) return false;
     throw error;

@@ -123,7 +123,8 @@ async function pruneExpired(
   // With `ifAbsent`, the record would have left a live key alone.
   if (spared?.has(key) !== true || ifAbsent === true) return 'expired';
   // A prune spares leased keys, and only a listing shows a key's lease.
-  const [live] = (await store.page({ prefix: key, limit: 1, keysOnly: true, metadata: true })).entries;
+  const page = await store.page({ prefix: key, limit: 1, keysOnly: true, metadata: true, consistency: 'latest' });
+  const [live] = page.entries;
   if (live === undefined || !key.equals(Buffer.from(live.key)) || live.metadata?.leased === true) return 'expired';
   if (dryRun === true) return 'pruned';
   try {

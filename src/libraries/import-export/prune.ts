@@ -79,8 +79,8 @@ export async function deleteSurplus(store: Store, { scope, counted }: Surplus): 
 }
 
 async function* candidates(store: Store, { prefix, imported }: PruneScope): AsyncGenerator<PruneCandidate> {
-  // Only an import spares leased keys.
-  const entries = store.scan({ prefix, keysOnly: true, metadata: imported !== undefined });
+  // Only an import spares leased keys. A snapshot would hide a lease that a key gains during a long prune.
+  const entries = store.scan({ prefix, keysOnly: true, metadata: imported !== undefined, consistency: 'latest' });
   for await (const { key, etag, metadata } of entries) {
     if (imported?.has(Buffer.from(key)) !== true) yield { key, etag, isSpared: metadata?.leased === true };
   }

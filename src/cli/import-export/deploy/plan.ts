@@ -41,10 +41,12 @@ export async function makePlan(store: Store, tree: Tree, options: PlanOptions): 
   const changes: Change[] = [];
   const kept = { unchanged: 0, existing: 0, spared: 0 };
   const marks: string[] = [];
+  // The commit checks the marks, so the pages need not show one instant.
+  const listing = { prefix, metadata: true, marks: true, consistency: 'latest' } as const;
   let cursor: string | undefined;
   do {
     const limit = clientLimits.pageSizeMax;
-    const page = await store.page({ prefix, cursor, limit, ...flexibleSize, metadata: true, marks: true });
+    const page = await store.page({ ...listing, cursor, limit, ...flexibleSize });
     for (const entry of page.entries) {
       // A key that is not UTF-8 comes as bytes, and no tree has it.
       const name = typeof entry.key === 'string' ? entry.key.slice(prefix.length) : undefined;
