@@ -2,12 +2,18 @@
 import type { ResponseBody } from '../../api/schemas.ts';
 import type { Key } from '../keys/key.ts';
 import { ApiError, requestJson } from './http.ts';
+import { latestHeaders } from './scan.ts';
 
-/** Yields the number of keys that each request has counted. */
-export async function* countKeys(prefix: Key, signal: AbortSignal): AsyncGenerator<number> {
+/** Yields the number of keys that each request has counted. The cursor carries the instant from one to the next. */
+export async function* countKeys(
+  prefix: Key,
+  moment: 'instant' | 'latest',
+  signal: AbortSignal,
+): AsyncGenerator<number> {
+  const headers = moment === 'latest' ? latestHeaders : {};
   for (let cursor: string | undefined = '0'; cursor !== undefined;) {
     const query = new URLSearchParams({ prefixBase64: btoa(prefix), cursor });
-    const step: ResponseBody<'count'> = await requestJson(`/v1/count?${query.toString()}`, { signal });
+    const step: ResponseBody<'count'> = await requestJson(`/v1/count?${query.toString()}`, { headers, signal });
     yield step.count;
     cursor = step.cursor;
   }

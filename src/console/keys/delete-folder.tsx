@@ -71,7 +71,7 @@ function Question({ folder, onConfirmed, onClose }: QuestionProps) {
   const count = useRead<number>(async (signal, show) => {
     let counted = 0;
     show(counted);
-    for await (const step of countKeys(folder, signal)) show((counted += step));
+    for await (const step of countKeys(folder, 'instant', signal)) show((counted += step));
     if (agreed !== undefined && counted <= agreed && !signal.aborted) onConfirmed();
   });
   const { data: keys = 0, busy, error } = count;

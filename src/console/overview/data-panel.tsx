@@ -85,7 +85,7 @@ async function readFolders(signal: AbortSignal): Promise<{ folders: Folder[]; ha
 
 async function boundedCount(prefix: Key, signal: AbortSignal): Promise<number> {
   let count = 0;
-  for await (const step of countKeys(prefix, signal)) {
+  for await (const step of countKeys(prefix, 'latest', signal)) {
     count += step;
     if (count > countMax) break;
   }

@@ -5,7 +5,7 @@
 import type { ResponseBody } from '../../api/schemas.ts';
 import type { QueueKeyRange, QueuePageRequest, QueueStore, StoredEntry } from '../../libraries/queue/jobs/port.ts';
 import { nodeNow, requestJson } from '../api/http.ts';
-import { scanPage } from '../api/scan.ts';
+import { latestHeaders, scanPage } from '../api/scan.ts';
 import { bytesOf, keyFromBase64, keyFromJson, keyFromText, type Key } from '../keys/key.ts';
 import { withPollLimit } from '../ui/use-poll.ts';
 import { BatchedReads } from './batched-reads.ts';
@@ -14,7 +14,8 @@ import { runTransaction } from './transaction.ts';
 export function queueStore(namespace: Key, signal?: AbortSignal): QueueStore {
   const reads = new BatchedReads(signal);
   const storedKey = (key: string): Key => (namespace + key.replaceAll(/[^\0-\xff]/gu, keyFromText)) as Key;
-  const read = <Body>(path: string): Promise<Body> => withPollLimit(() => requestJson<Body>(path, { signal }));
+  const read = <Body>(path: string): Promise<Body> =>
+    withPollLimit(() => requestJson<Body>(path, { headers: latestHeaders, signal }));
 
   function queryOf(range: QueueKeyRange & { readonly after?: string; readonly delimiter?: string }): URLSearchParams {
     const query = new URLSearchParams();
