@@ -18,6 +18,7 @@ import { ttlMsMax } from '../../api/ttl.ts';
 import type { Entry, SetOptions, SetResult, Store } from '../../client/connect.ts';
 import { invalidArgument, type FlotillaError } from '../../client/flotilla-error.ts';
 import { maybeSet } from '../common/conditional-set.ts';
+import { latest } from '../common/latest.ts';
 import type { AdapterConnection } from './connection.ts';
 import { checkOptions, connectionOn } from './express-arguments.ts';
 import { CircuitBreaker, warn } from './outage.ts';
@@ -154,7 +155,7 @@ export class FlotillaRateLimitStore {
     const nested = this.#claim.nestedPrefixes();
     const keys: string[] = [];
     const deleteListed = (): Promise<unknown> => Promise.all(keys.splice(0).map((key) => this.#store.delete(key)));
-    for await (const { keyText, expiresAt, text } of this.#store.scan(prefix)) {
+    for await (const { keyText, expiresAt, text } of this.#store.scan(prefix, latest)) {
       const isCounter = expiresAt !== undefined && /^-?\d+$/.test(text());
       if (isCounter && !nested.some((other) => keyText.startsWith(other))) keys.push(keyText);
       if (keys.length === deletesInFlightMax) await deleteListed();

@@ -9,6 +9,7 @@ import type { CallOptions, Entry, ScanEntry, TxnOperation } from '../../client/c
 import { hasCode, type FlotillaError } from '../../client/flotilla-error.ts';
 import { refusal } from '../common/errors.ts';
 import { asJson, maybeJson } from '../common/json.ts';
+import { latest } from '../common/latest.ts';
 import { duplicateValue } from './change.ts';
 import type { CollectionDefinition } from './definition.ts';
 import { entryExpiry, entryGraceMs } from './expiry.ts';
@@ -75,7 +76,7 @@ export async function readAgain({ definition, call }: BuildStep, records: readon
   const [start] = keys;
   if (start === undefined) return [];
   const end = (keys.at(-1) ?? start) + afterTerminator;
-  const found = await Array.fromAsync(definition.store.scan({ ...call, start, end, metadata: true }));
+  const found = await Array.fromAsync(definition.store.scan({ ...call, ...latest, start, end, metadata: true }));
   return found.filter(({ keyText }) => keys.includes(keyText));
 }
 

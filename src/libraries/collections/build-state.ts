@@ -5,6 +5,7 @@ import type { CallOptions, Entry, Store } from '../../client/connect.ts';
 import { Deadline } from '../common/deadline.ts';
 import { refusal } from '../common/errors.ts';
 import { maybeJson } from '../common/json.ts';
+import { latest } from '../common/latest.ts';
 import type { CollectionDefinition } from './definition.ts';
 import { fieldValues, isAmbiguous, isNested } from './fields.ts';
 import { announcementMs } from './index-list.ts';
@@ -105,7 +106,7 @@ export async function isUsable(
 ): Promise<boolean> {
   const dotted = index.fields.filter((field) => field.includes('.'));
   if (!state.built || state.version !== undefined || dotted.length === 0) return state.built;
-  for await (const { text } of store.scan(records.prefix, call)) {
+  for await (const { text } of store.scan(records.prefix, { ...call, ...latest })) {
     const json = maybeJson(text());
     const values = fieldValues(json, index);
     const hasFields = index.fields.every((field, at) => !dotted.includes(field) || values[at] !== undefined);

@@ -11,6 +11,7 @@ import { sleep } from '../../base/real-timers.ts';
 import type { CallOptions, Store } from '../../client/connect.ts';
 import type { FlotillaError } from '../../client/flotilla-error.ts';
 import { flexibleSize } from '../../client/library-hooks.ts';
+import { latest } from '../common/latest.ts';
 import { addEntries, type BuildStep } from './add-entries.ts';
 import {
   announce,
@@ -149,7 +150,7 @@ class IndexBuild {
 
   async #visitRecords(step: BuildStep, after: string | undefined): Promise<BuildPosition> {
     const { store, records } = this.#definition;
-    const range = { prefix: records.prefix, ...(after !== undefined && { start: after + afterTerminator }) };
+    const range = { prefix: records.prefix, ...latest, ...(after !== undefined && { start: after + afterTerminator }) };
     const limit = this.#recordPace.count;
     const { entries, cursor } = await store.page({ ...range, ...this.#call, limit, ...flexibleSize, metadata: true });
     this.#recordPace.hasRead(entries);

@@ -9,6 +9,7 @@ import type { Encoded } from '../common/codec.ts';
 import { Deadline } from '../common/deadline.ts';
 import { maybeJson } from '../common/json.ts';
 import { flexibleSize } from '../../client/library-hooks.ts';
+import { latest } from '../common/latest.ts';
 import { allOf } from './change.ts';
 import { encodeRecord, withListedIndexes, type CollectionDefinition } from './definition.ts';
 import { GroupPace, writeInGroups, type GroupedWrite } from './groups.ts';
@@ -85,7 +86,7 @@ export async function clear(definition: CollectionDefinition, call: CallOptions)
   try {
     do {
       const size = { limit: operationsMax, ...flexibleSize };
-      const page = await store.page({ ...call, ...size, prefix: records.prefix, cursor, keysOnly: true });
+      const page = await store.page({ ...call, ...size, ...latest, prefix: records.prefix, cursor, keysOnly: true });
       cursor = page.cursor;
       if (indexes.length === 0) {
         // A prefix delete would not always know its count.

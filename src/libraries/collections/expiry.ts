@@ -1,6 +1,7 @@
 /** Keeps the index entries of a record with a TTL alive for longer than the record. */
 import { ttlMsMax } from '../../api/ttl.ts';
 import type { CallOptions, Entry, ScanEntry, ScanKey, Tx } from '../../client/connect.ts';
+import { latest } from '../common/latest.ts';
 import type { CollectionDefinition } from './definition.ts';
 
 /**
@@ -72,7 +73,7 @@ class KnownTtls {
   }
 
   async #scanAround({ store, records }: CollectionDefinition, key: string): Promise<void> {
-    const range = { prefix: records.prefix, limit: neighbours, keysOnly: true, metadata: true } as const;
+    const range = { prefix: records.prefix, limit: neighbours, keysOnly: true, metadata: true, ...latest } as const;
     const sides = await Promise.all([
       store.outsideTransaction(() => Array.fromAsync(store.scan({ ...range, start: key }))),
       store.outsideTransaction(() => Array.fromAsync(store.scan({ ...range, end: key, reverse: true }))),

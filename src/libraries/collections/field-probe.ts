@@ -5,6 +5,7 @@
 import { maybeDecode } from '../common/codec.ts';
 import type { Deadline } from '../common/deadline.ts';
 import { maybeJson } from '../common/json.ts';
+import { latest } from '../common/latest.ts';
 import type { CollectionDefinition } from './definition.ts';
 import { fieldValues, withValue } from './fields.ts';
 import { maybePartOf, terminator } from './key-parts.ts';
@@ -54,7 +55,7 @@ async function readSample(
   deadline: Deadline,
 ): Promise<Sample | undefined> {
   const entries = await Array.fromAsync(
-    definition.store.scan({ ...deadline.rest(), prefix: index.prefix, limit: candidatesMax }),
+    definition.store.scan({ ...deadline.rest(), ...latest, prefix: index.prefix, limit: candidatesMax }),
   );
   if (entries[0] === undefined) return undefined;
   const parts = entries[0].keyText.slice(index.prefix.length).split(terminator);

@@ -6,13 +6,14 @@
  * caches the list instead, and whatever relies on the writers of a new index first waits for those caches to expire.
  *
  * Safety: let a write maintain every index of a list that was requested at time r. An index that this list lacks was
- * announced after r, because a scan is linearizable. So nothing reads the records for that index before
- * r + `announcementMs`. If the write is acknowledged by then, that read sees its result. `commit-guard.ts` handles the
- * writes that take longer. The argument compares only durations, so the clocks need not agree.
+ * announced after r, because the scan reads each partition linearizably. So nothing reads the records for that index
+ * before r + `announcementMs`. If the write is acknowledged by then, that read sees its result. `commit-guard.ts`
+ * handles the writes that take longer. The argument compares only durations, so the clocks need not agree.
  */
 import { performance } from 'node:perf_hooks';
 import type { Store } from '../../client/connect.ts';
 import { maybeJson } from '../common/json.ts';
+import { latest } from '../common/latest.ts';
 import { buildsPrefix, maybeIndexOf, type IndexKeys } from './layout.ts';
 import { perCollection } from './per-collection.ts';
 
@@ -68,7 +69,7 @@ export class IndexList {
   }
 
   async #read(store: Store, name: string, requestedAtMs: number): Promise<void> {
-    const keys = await Array.fromAsync(store.scan({ prefix: buildsPrefix(name) })).finally(() => {
+    const keys = await Array.fromAsync(store.scan({ prefix: buildsPrefix(name), ...latest })).finally(() => {
       if (this.#pending?.requestedAtMs === requestedAtMs) this.#pending = undefined;
     });
     if (requestedAtMs < this.#requestedAtMs) return;

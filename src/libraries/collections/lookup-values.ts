@@ -7,6 +7,7 @@ import { parseIsoTime } from '../../base/iso-time.ts';
 import { invalidArgument } from '../../client/flotilla-error.ts';
 import type { Deadline } from '../common/deadline.ts';
 import { isoDate } from '../common/parse.ts';
+import { latest } from '../common/latest.ts';
 import type { CollectionDefinition } from './definition.ts';
 import { isUntyped, maybeStoredValue, sampleOf, type FieldProbe } from './field-probe.ts';
 import { maybePartOf, typeOfPart } from './key-parts.ts';
@@ -83,7 +84,7 @@ function prefixOf({ index }: LookupField, equals: readonly unknown[]): string {
 }
 
 async function hasEntry({ definition: { store }, deadline }: LookupField, prefix: string): Promise<boolean> {
-  const range = { ...deadline.rest(), prefix, limit: 1, keysOnly: true } as const;
+  const range = { ...deadline.rest(), ...latest, prefix, limit: 1, keysOnly: true } as const;
   return (await store.outsideTransaction(() => Array.fromAsync(store.scan(range)))).length > 0;
 }
 

@@ -4,6 +4,7 @@
  */
 import type { ScanEntry, Store } from '../../client/connect.ts';
 import { maybeJson } from '../common/json.ts';
+import { latest } from '../common/latest.ts';
 import type { CollectionDefinition } from './definition.ts';
 import { omittedSizeOf } from './fields.ts';
 import type { IndexKeys } from './layout.ts';
@@ -48,7 +49,7 @@ export async function lacksRecords(suspect: SuspectIndex): Promise<boolean> {
 async function search(suspect: SuspectIndex): Promise<boolean> {
   const { definition, index, after, hadAllSizes } = suspect;
   const { store, records } = definition;
-  const range = { prefix: records.prefix, ...(after !== undefined && { after }) };
+  const range = { prefix: records.prefix, ...latest, ...(after !== undefined && { after }) };
   const wanted = new Map<string, ScanEntry>();
   let recordCount = 0;
   let bytes = 0;

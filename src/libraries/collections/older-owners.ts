@@ -11,6 +11,7 @@
 import { performance } from 'node:perf_hooks';
 import { FlotillaError, hasCode } from '../../client/flotilla-error.ts';
 import { maybeJson } from '../common/json.ts';
+import { latest } from '../common/latest.ts';
 import { announce } from './build-state.ts';
 import type { CollectionDefinition, StoredRecord } from './definition.ts';
 import type { EntryReader } from './draft.ts';
@@ -58,7 +59,8 @@ export async function olderOwnerOf(
   const hash = hashOf(entry);
   const pages = (await censusOf(definition, index).pages).filter(({ hashes }) => hashes.includes(hash));
   for (const { start, end } of pages) {
-    for (const found of await store.outsideTransaction(() => Array.fromAsync(store.scan({ start, end })))) {
+    const page = await store.outsideTransaction(() => Array.fromAsync(store.scan({ start, end, ...latest })));
+    for (const found of page) {
       const id = records.idOf(found.keyText);
       if (!records.isKey(found.keyText) || !owns(id, found.text())) continue;
       const text = (await reader.get(found.keyText))?.text();
@@ -122,7 +124,7 @@ async function readPages({ store, records }: CollectionDefinition, index: IndexK
     keys = [];
     hashes = [];
   }
-  for await (const { keyText, text } of store.scan({ prefix: records.prefix })) {
+  for await (const { keyText, text } of store.scan({ prefix: records.prefix, ...latest })) {
     hashes.push(...index.entriesOf(records.idOf(keyText), maybeJson(text())).map(hashOf));
     if (keys.push(keyText) === recordsPerPage) endPage();
   }

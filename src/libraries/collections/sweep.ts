@@ -10,6 +10,7 @@ import { hasCode } from '../../client/flotilla-error.ts';
 import { isId } from '../common/arguments.ts';
 import { maybeJson } from '../common/json.ts';
 import { flexibleSize } from '../../client/library-hooks.ts';
+import { latest } from '../common/latest.ts';
 import type { CollectionDefinition, StoredRecord } from './definition.ts';
 import type { GroupPace } from './groups.ts';
 import type { IndexKeys } from './layout.ts';
@@ -34,7 +35,7 @@ export const entriesPerSweepMax = operationsMax;
 export async function sweepEntries(sweep: Sweep, pace: GroupPace, after: string | undefined): Promise<Swept> {
   const { definition, index, call } = sweep;
   const limit = pace.count;
-  const range = { prefix: index.prefix, ...(after !== undefined && { after }) };
+  const range = { prefix: index.prefix, ...latest, ...(after !== undefined && { after }) };
   const entries = await Array.fromAsync(
     definition.store.scan({ ...range, ...call, limit, pageSize: limit, ...flexibleSize }),
   );

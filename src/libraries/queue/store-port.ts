@@ -2,6 +2,7 @@
 import type { CallOptions, Store } from '../../client/connect.ts';
 import { Deadline } from '../common/deadline.ts';
 import { flexibleSize } from '../../client/library-hooks.ts';
+import { latest } from '../common/latest.ts';
 import type { QueueStore } from './jobs/port.ts';
 
 /**
@@ -13,16 +14,16 @@ export function portOf(store: Store, limits: Deadline | CallOptions = {}): Queue
   return {
     get: async (key) => store.outsideTransaction(() => store.get(key, call())),
     async entries(request) {
-      const options = { ...request, ...flexibleSize, ...call() };
+      const options = { ...request, ...flexibleSize, ...latest, ...call() };
       const { entries } = await store.outsideTransaction(() => store.page(options));
       return entries;
     },
     async keys(request) {
-      const options = { ...request, ...flexibleSize, keysOnly: true, ...call() } as const;
+      const options = { ...request, ...flexibleSize, ...latest, keysOnly: true, ...call() } as const;
       const { entries } = await store.outsideTransaction(() => store.page(options));
       return entries.map(({ keyText }) => keyText);
     },
-    count: async (range) => store.outsideTransaction(() => store.count({ ...range, ...call() })),
+    count: async (range) => store.outsideTransaction(() => store.count({ ...range, ...latest, ...call() })),
     transaction: async (run) => store.transaction(run, call()),
   };
 }

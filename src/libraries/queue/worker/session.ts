@@ -3,6 +3,7 @@ import { performance } from 'node:perf_hooks';
 import { clearInterval, setImmediate, setInterval } from '../../../base/real-timers.ts';
 import type { Lease } from '../../../client/connect.ts';
 import { shardOfKey } from '../jobs/layout.ts';
+import { latest } from '../../common/latest.ts';
 import { workerLimits } from './limits.ts';
 import { Shard, type ShardOwner, type QueueListing } from './shard.ts';
 
@@ -91,8 +92,8 @@ export class WorkerSession {
     const timeoutMs = workerLimits.surveyMsMax;
     try {
       const pages = await Promise.all([
-        store.page({ prefix: keys.watched, end: keys.prefix('workers'), timeoutMs }),
-        store.page({ prefix: keys.prefix('active'), timeoutMs }),
+        store.page({ prefix: keys.watched, end: keys.prefix('workers'), timeoutMs, ...latest }),
+        store.page({ prefix: keys.prefix('active'), timeoutMs, ...latest }),
       ]);
       this.#hasSurveyFailed = false;
       return pages.every(({ cursor }) => cursor === undefined) ? pages.flatMap(({ entries }) => entries) : undefined;

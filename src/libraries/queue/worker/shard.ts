@@ -11,6 +11,7 @@ import type { Entry, Lease, Page, ScanEntry, WatchChange } from '../../../client
 import { hasCode } from '../../../client/flotilla-error.ts';
 import { leaveWaiting } from '../jobs/due-hints.ts';
 import { idOfKey, put, stateOf, type ShardKeys } from '../jobs/layout.ts';
+import { latest } from '../../common/latest.ts';
 import { Backlog, type Candidate } from './backlog.ts';
 import type { Claim } from './endings.ts';
 import type { Persist } from './persist.ts';
@@ -182,14 +183,16 @@ export class Shard {
   async #readWaiting(after: string, survey: QueueListing | undefined): Promise<Page> {
     const prefix = this.keys.prefix('waiting');
     const entries = (await survey)?.filter(({ keyText }) => keyText.startsWith(prefix));
-    return entries === undefined ? this.#owner.work.store.page({ prefix, after }) : { entries, cursor: undefined };
+    if (entries !== undefined) return { entries, cursor: undefined };
+    return this.#owner.work.store.page({ prefix, after, ...latest });
   }
 
   async #readClaims(survey: QueueListing | undefined): Promise<Claim[]> {
     const prefix = this.keys.prefix('active');
     const surveyed = (await survey)?.filter(({ keyText }) => keyText.startsWith(prefix));
     const claims: Claim[] = [];
-    for await (const entry of surveyed ?? this.#owner.work.store.scan(prefix)) claims.push(claimOf(this.keys, entry));
+    const entries = surveyed ?? this.#owner.work.store.scan({ prefix, ...latest });
+    for await (const entry of entries) claims.push(claimOf(this.keys, entry));
     return claims;
   }
 
