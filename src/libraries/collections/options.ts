@@ -55,6 +55,7 @@ const rangeRules = {
   lt: bound,
   lte: bound,
   startsWith: { ...is.type('string'), ...notUndefined },
+  consistency: is.rule('"linearizable" or "latest"', (it) => it === 'linearizable' || it === 'latest'),
   // These two cannot change a count, so a listing's options can be passed on to it.
   reverse: is.type('boolean'),
   onInvalid: is.type('function'),

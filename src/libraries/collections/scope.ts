@@ -1,18 +1,19 @@
 /** Where a collection's calls read and write: directly on the store, or within the caller's transaction. */
-import type { CallOptions, ScanEntry, Store, Tx } from '../../client/connect.ts';
+import type { CallOptions, ScanEntry, Snapshot, Store, Tx } from '../../client/connect.ts';
 import { Deadline } from '../common/deadline.ts';
+import { latest } from '../common/latest.ts';
 import { abandonable, hooksOf } from '../common/transactions.ts';
 import { ownFunction } from '../../client/library-hooks.ts';
 import type { TxScanOptions } from '../../client/options.ts';
 
-/** A transaction, or a store with the options of one call. */
+/** A transaction, or a store or snapshot with the options of one call. */
 export interface CollectionReader extends Pick<Tx, 'get' | 'getMany'> {
   scan(range: TxScanOptions): AsyncIterable<ScanEntry>;
 }
 
 export interface Scope {
   readonly isTransaction: boolean;
-  /** Its `getMany` reads one moment only with `atomic`, or within a transaction. */
+  /** Outside a transaction, its scans read the latest state, and its `getMany` shows one instant only with `atomic`. */
   readonly reader: (call: CallOptions, atomic?: boolean) => CollectionReader;
   /** Runs a function in the caller's transaction, or else in a new one. */
   readonly transact: <Result>(run: (tx: Tx) => Promise<Result>, call: CallOptions) => Promise<Result>;
@@ -27,10 +28,18 @@ export function storeScope(store: Store, name: string): Scope {
       return {
         get: (key) => store.get(key, call),
         getMany: (keys) => store.getMany(keys, atomic ? call : { ...call, atomic }),
-        scan: (range) => store.scan({ ...range, ...call }),
+        scan: (range) => store.scan({ ...range, ...call, ...latest }),
       };
     },
     transact: (run, call) => ownTransaction(store, run, call),
+  };
+}
+
+export function snapshotReader(snapshot: Snapshot, call: CallOptions): CollectionReader {
+  return {
+    get: (key) => snapshot.get(key, call),
+    getMany: (keys) => snapshot.getMany(keys, call),
+    scan: (range) => snapshot.scan({ ...range, ...call }),
   };
 }
 

@@ -70,7 +70,16 @@ export interface UpdateOptions extends RecordOptions {
   readonly undefinedFields?: 'keep' | 'remove';
 }
 
-export interface ListOptions extends CallOptions {
+export interface CountOptions extends CallOptions {
+  /**
+   * By default, the call shows one instant. `latest` reads each part of the range when it gets there, so it can see later
+   * writes, and can miss or repeat a record whose indexed value changes. It never waits for a snapshot or loses one.
+   * Within a transaction, the option has no effect.
+   */
+  readonly consistency?: 'linearizable' | 'latest';
+}
+
+export interface ListOptions extends CountOptions {
   /** Default: no limit, or 100 for a page. */
   readonly limit?: number;
   readonly reverse?: boolean;
@@ -94,7 +103,8 @@ export type IndexRange<Types, Equal extends unknown[] = []> =
 
 export interface Listings<Value, Range> {
   /**
-   * Iterates in order. Outside a transaction, an index may miss or repeat a record whose value changes meanwhile.
+   * Iterates in order. All items show one instant, so the loop does not see its own writes. If the records have changed
+   * and the node that holds that instant is lost, a long listing fails with `snapshot_expired`.
    *
    * @example
    * ```ts
@@ -105,7 +115,8 @@ export interface Listings<Value, Range> {
    */
   list(options?: Range & ListOptions): AsyncIterable<Item<Value>>;
   /**
-   * Pass the previous page's `cursor` for the next. Any page may be short, and only the last has no cursor.
+   * Pass the previous page's `cursor` for the next. Any page may be short, and only the last has no cursor. Each page
+   * shows an instant of its own.
    *
    * @example
    * ```ts
@@ -130,7 +141,7 @@ export interface Listings<Value, Range> {
    * console.log(await users.by('age').count({ gte: 18 })); // => 1
    * ```
    */
-  count(options?: Range & CallOptions): Promise<number>;
+  count(options?: Range & CountOptions): Promise<number>;
 }
 
 export interface Index<Value, Types> extends Listings<Value, IndexRange<Types>> {

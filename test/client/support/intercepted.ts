@@ -9,6 +9,7 @@ type Method =
   | 'deletePrefix'
   | 'page'
   | 'scan'
+  | 'snapshot'
   | 'txn'
   | 'transaction'
   | 'watch'

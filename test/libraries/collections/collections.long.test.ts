@@ -235,8 +235,10 @@ describe('many records with TTLs', () => {
     expect([inside, codes]).toEqual([['v', 1], []]);
 
     let reads = 0;
-    const getMany = (send: () => unknown) => ((reads += 1), send());
-    expect(await usersOf(intercepted(store, { getMany })).by('teamAge').get(['red', 1])).toMatchObject({ id: 'v' });
+    const counted = (send: () => unknown) => ((reads += 1), send());
+    const snapshot = async (send: () => Promise<Store>) => intercepted(await send(), { getMany: counted });
+    const by = usersOf(intercepted(store, { getMany: counted, txn: counted, snapshot })).by('teamAge');
+    expect(await by.get(['red', 1])).toMatchObject({ id: 'v' });
     expect(reads).toBeLessThan(30);
   });
 
@@ -377,11 +379,15 @@ describe('indexes', () => {
     expect(await entries()).toEqual(left);
   });
 
-  it('do not return a record that changed after its entry was read', async () => {
-    await users.insert('ada', { email: 'a', team: 'red', age: 1 });
-    const getMany = async (send: () => unknown) => users.update('ada', { team: 'blue' }).then(send);
-    expect(await all(usersOf(intercepted(store, { getMany })).by('teamAge').list({ equals: 'red' }))).toEqual([]);
-  });
+  it.each(['linearizable', 'latest'] as const)(
+    'do not return a record that changed after its entry was read: %s',
+    async (consistency) => {
+      await users.insert('ada', { email: 'a', team: 'red', age: 1 });
+      const changed = async (send: () => unknown) => users.update('ada', { team: 'blue' }).then(send);
+      const by = usersOf(intercepted(store, { getMany: changed, txn: changed })).by('teamAge');
+      expect(await all(by.list({ equals: 'red', consistency }))).toEqual([]);
+    },
+  );
 
   it('find the new owner of a unique value that was handed over between the two reads', async () => {
     await users.insert('ada', { email: 'boss' });
@@ -522,7 +528,8 @@ describe('an index that is added later', () => {
     }
     await later.buildIndexes();
     await later.buildIndexes();
-    expect([starts, await by.count()]).toEqual([[undefined, 'users/records/u199"', 'users/records/u199"'], 250]);
+    expect(starts).toEqual([undefined, 'users/records/u199"', 'users/records/u199"']);
+    expect(await by.count()).toBe(250);
   });
 
   it('agrees with the records when two builds race with writes', async () => {

@@ -22,7 +22,9 @@ it.each(['get', 'page'])('gives the later requests of a %s only the time that is
     await expect.poll(() => performance.now() - sentAtMs).toBeGreaterThan(5);
     return send();
   };
-  const index = usersOf(intercepted(store, { get: slow, getMany: slow, page: slow, transaction: slow })).by('email');
+  const index = usersOf(intercepted(store, { get: slow, getMany: slow, page: slow, txn: slow, transaction: slow })).by(
+    'email',
+  );
   const call = { timeoutMs: 60_000 };
   await (method === 'get' ? index.get('absent', call) : index.page(call));
   // A get that finds nothing also reads a record, to see whether the schema would transform the value.
