@@ -15,6 +15,15 @@ export const flexibleSizeMark = Symbol.for('flotilla.flexibleSize');
  */
 export const flexibleSize = { [flexibleSizeMark]: true } as const;
 
+/**
+ * A function under this symbol in the options of `page` gets the id of a snapshot that shows the page's whole range at the
+ * page's instant, and must release it. It is not called for a last page, or while a member runs 0.9. The page may be short.
+ */
+export const snapshotListener = Symbol.for('flotilla.snapshotListener');
+
+/** The symbols that a copy of a listing's options must keep. */
+export const listingHooks = [flexibleSizeMark, snapshotListener] as const;
+
 export const verifiedByReaderMark = Symbol.for('flotilla.verifiedByReader');
 
 /**

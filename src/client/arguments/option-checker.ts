@@ -5,7 +5,7 @@
 import { isUint8Array } from 'node:util/types';
 import { editDistance } from '../../base/edit-distance.ts';
 import { invalidArgument } from '../flotilla-error.ts';
-import { flexibleSizeMark } from '../library-hooks.ts';
+import { listingHooks } from '../library-hooks.ts';
 
 type Given = Readonly<Record<string, unknown>>;
 
@@ -71,7 +71,7 @@ export class OptionChecker {
       const value = (options as Record<string, unknown>)[name];
       if (value !== undefined) copy[name] = isUint8Array(value) ? Buffer.from(value) : value;
     }
-    if (flexibleSizeMark in options) Reflect.set(copy, flexibleSizeMark, true);
+    for (const hook of listingHooks) if (hook in options) Reflect.set(copy, hook, Reflect.get(options, hook));
     return copy as Options;
   }
 

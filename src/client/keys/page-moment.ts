@@ -58,6 +58,14 @@ export class PageMoment {
     if (held !== undefined) held.isUsed = true;
   }
 
+  /** Leaves the renewals and the release of the instant to `take`, if one is held. */
+  handOver(take: (id: string) => void): void {
+    if (this.#own === undefined) return;
+    this.#own.stopRenewing();
+    take(this.#own.id);
+    this.#own = undefined;
+  }
+
   /** The node cannot release the instant with the last page, whose request may be repeated. */
   end(): void {
     void this.#own?.release();

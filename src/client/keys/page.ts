@@ -9,6 +9,7 @@ import { createHash } from 'node:crypto';
 import type { CallLimits } from '../calls/caller.ts';
 import { bytesOf } from '../calls/request-parts.ts';
 import { invalidArgument } from '../flotilla-error.ts';
+import { snapshotListener } from '../library-hooks.ts';
 import { clientLimits } from '../limits.ts';
 import type { Page, PageOptions } from '../options.ts';
 import { withNewSnapshots } from './held-snapshot.ts';
@@ -43,18 +44,20 @@ async function fillPage(
   const marks: string[] = [];
   let cursor: string | undefined;
   const moment = new PageMoment(caller, prefixOf(range), options.consistency, snapshot);
+  const onSnapshot = Reflect.get(options, snapshotListener) as ((id: string) => void) | undefined;
   let mayContinue: boolean;
   try {
     // A node ends a page early at its size limit, or among expired keys.
     do {
       const left = limit - entries.length;
-      const request = { limit: left, isSizeFixed, cursor, mark, ...moment.request(left) };
+      const request = { limit: left, isSizeFixed, cursor, mark, ...moment.request(onSnapshot ? Infinity : left) };
       const page = await fetchPage(caller, range, request, limits);
       entries.push(...page.items.map((item) => keys.stripItem(item)));
       if (page.mark !== undefined) marks.push(page.mark);
       cursor = page.cursor;
       mayContinue = moment.take(page);
-    } while (cursor !== undefined && entries.length < limit && mayContinue);
+    } while (cursor !== undefined && entries.length < (onSnapshot ? 1 : limit) && mayContinue);
+    if (onSnapshot !== undefined && cursor !== undefined) moment.handOver(onSnapshot);
   } finally {
     moment.end();
   }

@@ -151,7 +151,7 @@ export class FlotillaSessionStore extends expressSession.Store {
     this.#report('write', callback, () => this.#destroy(id));
   }
 
-  /** Returns the sessions by id, as express-session's MemoryStore does. Not a snapshot. */
+  /** Returns the sessions by id, as express-session's MemoryStore does. They show one instant. */
   override all(callback: Callback<Record<string, SessionData>>): void {
     this.#reportAfterWrites('read', callback, async () => {
       const atMs = Date.now();

@@ -8,6 +8,7 @@
  */
 import type { SetOptions } from '../../client/connect.ts';
 import { FlotillaError } from '../../client/flotilla-error.ts';
+import { latest } from '../common/latest.ts';
 import type { KeyvRecords } from './keyv-records.ts';
 
 /** No namespace has this prefix, because `%` is escaped in their names. */
@@ -50,7 +51,7 @@ export class BareKeys {
   async *pages(records: KeyvRecords): AsyncGenerator<string[]> {
     const keys: string[] = [];
     try {
-      for await (const [key] of records.list(markerPrefix)) {
+      for await (const [key] of records.list(markerPrefix, latest)) {
         if (keys.push(key) === pageKeysMax) yield keys.splice(0);
       }
     } catch (error) {

@@ -13,6 +13,7 @@
  */
 import { performance } from 'node:perf_hooks';
 import { FlotillaError } from '../../client/flotilla-error.ts';
+import { latest } from '../common/latest.ts';
 import type { KeyvRecords } from './keyv-records.ts';
 import { isOutage } from './outage.ts';
 
@@ -45,7 +46,7 @@ export class LegacyKeys {
   async *list(records: KeyvRecords, start: string): AsyncGenerator<[rest: string, text: string]> {
     if (this.#isSkipped(start)) return;
     try {
-      yield* records.list(legacyPrefix + start);
+      yield* records.list(legacyPrefix + start, latest);
     } catch (error) {
       this.#allowForbidden(error);
     }

@@ -11,6 +11,8 @@
 import { createHash } from 'node:crypto';
 import type { Entry, SetOptions, Store } from '../../client/connect.ts';
 import { FlotillaError, invalidArgument } from '../../client/flotilla-error.ts';
+import { getManyAtInstant } from '../common/at-instant.ts';
+import { latest } from '../common/latest.ts';
 import { hooksOf } from './connection.ts';
 
 /** The default of `limits.keyBytesMax`. It is part of the stored format, so it must not follow that setting. */
@@ -30,11 +32,11 @@ export class KeyvRecords {
     this.#keyBytesMax = ordinaryBytesMax - (hooksOf(store)?.namespace.length ?? 0);
   }
 
-  /** Not a snapshot. */
+  /** Shows one instant, except that the ordinary place of a long key is read afterwards. */
   async getMany(keys: readonly string[]): Promise<(string | undefined)[]> {
     const isOrdinary = keys.map((key) => this.#isOrdinary(key));
     const stored = keys.map((key, index) => (isOrdinary[index] === true ? key : this.#digestKey(key)));
-    const entries = await this.#store.getMany(stored, { atomic: false });
+    const entries = await getManyAtInstant(this.#store, stored);
     if (!isOrdinary.includes(false)) return entries.map((entry) => entry?.text());
     const textOf = async (key: string, index: number): Promise<string | undefined> => {
       const text = entries[index]?.text();
@@ -83,7 +85,7 @@ export class KeyvRecords {
 
   async hasPrefix(prefix: string): Promise<boolean> {
     this.#checkPrefix(prefix);
-    for await (const _ of this.#store.scan({ prefix, limit: 1, keysOnly: true })) return true;
+    for await (const _ of this.#store.scan({ prefix, limit: 1, keysOnly: true, ...latest })) return true;
     return false;
   }
 
@@ -93,9 +95,9 @@ export class KeyvRecords {
   }
 
   /** Yields the keys without the prefix. */
-  async *list(prefix: string): AsyncGenerator<[key: string, text: string]> {
+  async *list(prefix: string, options?: typeof latest): AsyncGenerator<[key: string, text: string]> {
     this.#checkPrefix(prefix);
-    for await (const { key, text } of this.#store.scan({ prefix })) {
+    for await (const { key, text } of this.#store.scan({ prefix, ...options })) {
       if (typeof key === 'string') {
         yield [key.slice(prefix.length), text()];
       } else if (key.at(-digestBytes) === digestMark) {

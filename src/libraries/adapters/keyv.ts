@@ -154,8 +154,8 @@ export class KeyvFlotilla extends EventEmitter {
   }
 
   /**
-   * Yields `[key, value]` in key order, except among keys of about 1 KiB or more. Not a snapshot. Keyv 5 reads this
-   * property once, when it is given the store, so the function knows which instance calls it.
+   * Yields `[key, value]` in key order, except among keys of about 1 KiB or more. A namespace shows one instant.
+   * Keyv 5 reads this property once, when it is given the store, so the function knows which instance calls it.
    */
   get iterator(): (namespace?: string) => AsyncGenerator<[string, string], void> {
     const { newest } = this.#instances;

@@ -7,13 +7,16 @@
  */
 import { AbstractChainedBatch, AbstractLevel, type AbstractDatabaseOptions } from 'abstract-level';
 import { operationsMax } from '../../api/limits.ts';
-import { FlotillaError, type ConnectOptions, type Entry, type Store } from '../../client/connect.ts';
+import { FlotillaError, type ConnectOptions, type Store } from '../../client/connect.ts';
 import { invalidArgument } from '../../client/flotilla-error.ts';
+import { flexibleSize } from '../../client/library-hooks.ts';
+import { getManyAtInstant } from '../common/at-instant.ts';
+import { latest } from '../common/latest.ts';
 import { AdapterConnection, type Source } from './connection.ts';
 import { batchTooLarge, toLevelError } from './level-errors.ts';
-import { FlotillaIterator, type IteratorOptions } from './level-iterator.ts';
+import { FlotillaIterator, type IteratorOptions, type WriteOrder } from './level-iterator.ts';
 import { divideOptions, unknownOption } from './level-options.ts';
-import { bufferOf, rangeOf, readRange, type RangeOptions } from './level-range.ts';
+import { bufferOf, isEmpty, rangeOf, type RangeOptions } from './level-range.ts';
 
 export interface FlotillaLevelOptions<Key = string, Value = string>
   extends AbstractDatabaseOptions<Key, Value>, ConnectOptions {
@@ -30,8 +33,7 @@ const manifest = {
   has: true,
   permanence: true,
   signals: { iterators: true },
-  // A cluster keeps no old versions.
-  implicitSnapshots: false,
+  implicitSnapshots: true,
   explicitSnapshots: false,
   // A namespace is only a prefix, so an empty one cannot be told from a missing one.
   createIfMissing: false,
@@ -48,6 +50,7 @@ export class FlotillaLevel<Key = string, Value = string> extends AbstractLevel<B
   readonly #prefix: Buffer;
   readonly #unknownOptions: readonly string[];
   readonly #connect: () => AdapterConnection;
+  readonly #order: WriteOrder = { firstReads: new Set(), writes: 0 };
   /** Replaced on close, because the database can be reopened. */
   #connection: AdapterConnection;
 
@@ -107,7 +110,7 @@ export class FlotillaLevel<Key = string, Value = string> extends AbstractLevel<B
 
   protected async _getMany(keys: readonly Buffer[]): Promise<(Buffer | undefined)[]> {
     const stored = keys.map((key) => this.#storedKey(key));
-    const entries = await this.#run('read', (store) => readMany(store, stored));
+    const entries = await this.#run('read', (store) => getManyAtInstant(store, stored));
     return entries.map((entry) => entry && bufferOf(entry.value));
   }
 
@@ -120,11 +123,14 @@ export class FlotillaLevel<Key = string, Value = string> extends AbstractLevel<B
   }
 
   protected async _put(key: Buffer, value: Buffer): Promise<void> {
-    await this.#run('write', (store) => store.set(this.#storedKey(key), value));
+    const stored = this.#storedKey(key);
+    const own = Buffer.from(value);
+    await this.#write((store) => store.set(stored, own));
   }
 
   protected async _del(key: Buffer): Promise<void> {
-    await this.#run('write', (store) => store.delete(this.#storedKey(key)));
+    const stored = this.#storedKey(key);
+    await this.#write((store) => store.delete(stored));
   }
 
   /** Safety: a batch is exactly one transaction. One that is too large is refused, and never split. */
@@ -136,9 +142,10 @@ export class FlotillaLevel<Key = string, Value = string> extends AbstractLevel<B
     }
     const then = operations.map((operation) => {
       const key = this.#storedKey(operation.key);
-      return operation.type === 'put' ? ({ op: 'put', key, value: operation.value } as const) : deletion(key);
+      if (operation.type === 'del') return deletion(key);
+      return { op: 'put', key, value: Buffer.from(operation.value) } as const;
     });
-    await this.#run('write', async (store) => {
+    await this.#write(async (store) => {
       try {
         await store.txn({ then });
       } catch (error) {
@@ -150,11 +157,15 @@ export class FlotillaLevel<Key = string, Value = string> extends AbstractLevel<B
 
   /** Deletes in the order of the range, one transaction at a time. Not atomic. */
   protected async _clear(options: RangeOptions): Promise<void> {
-    const read = { limit: options.limit < 0 ? Infinity : options.limit, pageSize: operationsMax, keysOnly: true };
-    await this.#run('write', async (store) => {
+    const range = rangeOf(this.#prefix, options);
+    const limit = options.limit < 0 ? Infinity : options.limit;
+    if (isEmpty(range)) return;
+    const scan = { ...range, limit, pageSize: operationsMax, ...flexibleSize, ...latest, keysOnly: true } as const;
+    await this.#write(async (store) => {
       let keys: Buffer[] = [];
       let bytes = 0;
-      for await (const { key } of readRange(store, rangeOf(this.#prefix, options), read)) {
+      for await (const item of store.scan(scan)) {
+        const key = Buffer.from(item.key);
         keys.push(key);
         bytes += key.length;
         if (keys.length < operationsMax && bytes < clearBytesMax) continue;
@@ -170,17 +181,34 @@ export class FlotillaLevel<Key = string, Value = string> extends AbstractLevel<B
   }
 
   protected _iterator(options: IteratorOptions): FlotillaIterator<this> {
-    return new FlotillaIterator(this, this.#connection, this.#prefix, options);
+    return new FlotillaIterator(
+      this,
+      { connection: this.#connection, prefix: this.#prefix, order: this.#order },
+      options,
+    );
   }
 
   async #checkEmpty(store: Store): Promise<undefined> {
-    for await (const _ of store.scan({ prefix: this.#prefix, keysOnly: true, limit: 1 })) {
+    for await (const _ of store.scan({ prefix: this.#prefix, keysOnly: true, limit: 1, ...latest })) {
       throw invalidArgument(`The namespace ${JSON.stringify(this.namespace)} has keys, and errorIfExists is set.`);
     }
   }
 
   #storedKey(key: Buffer): Buffer {
     return Buffer.concat([this.#prefix, key]);
+  }
+
+  /**
+   * Waits until the iterators that were created earlier have found their instants. So `call` must use copies of the
+   * application's buffers.
+   */
+  #write(call: (store: Store) => Promise<unknown>): Promise<unknown> {
+    const { firstReads } = this.#order;
+    this.#order.writes += 1;
+    return this.#run('write', async (store) => {
+      if (firstReads.size > 0) await Promise.all(firstReads);
+      return call(store);
+    });
   }
 
   async #run<Result>(kind: 'read' | 'write', call: (store: Store) => Promise<Result>): Promise<Result> {
@@ -217,16 +245,6 @@ class ChainedBatch<Database> extends AbstractChainedBatch<Database, Buffer, Buff
   protected _write(): Promise<void> {
     return this.#commit(this.#operations);
   }
-}
-
-/** Reads one moment, as `level` does. Beyond the limits of a transaction it reads key by key, since Level has no limit. */
-async function readMany(store: Store, keys: readonly Buffer[]): Promise<(Entry | undefined)[]> {
-  try {
-    if (keys.length <= operationsMax) return await store.getMany(keys);
-  } catch (error) {
-    if (!(error instanceof FlotillaError && error.code === 'txn_conflict')) throw error;
-  }
-  return store.getMany(keys, { atomic: false });
 }
 
 /** Takes several transactions if a node accepts only smaller ones. */

@@ -16,8 +16,11 @@ import type { SessionData } from 'express-session';
 import { ttlMsMax } from '../../api/ttl.ts';
 import type { Entry, ScanEntry, Store } from '../../client/connect.ts';
 import { maybeSet } from '../common/conditional-set.ts';
+import { latest } from '../common/latest.ts';
 
 export type SessionCalls = Pick<Store, 'get' | 'set' | 'txn' | 'scan'>;
+
+type SessionEntry = Pick<Entry, 'etag' | 'json' | 'contentType'>;
 
 export interface StoredSession {
   readonly session: SessionData;
@@ -85,20 +88,18 @@ export class SessionRecords {
     await maybeRenew(await this.read(id));
   }
 
+  /** Shows one instant, except that a session of before version 0.9 whose cookie has expired is read again. */
   async *list(): AsyncGenerator<[id: string, session: SessionData]> {
     const entries: ScanEntry[] = [];
     const checkListed = async (): Promise<[string, SessionData][]> => {
       const checks = entries.splice(0).map(async (entry): Promise<[string, SessionData][]> => {
         const id = this.#idOf(entry.keyText);
-        const session = entry.json<SessionData>();
-        if ((deadlineOf(session) ?? 0) > Date.now()) return [[id, session]];
-        // A scan does not return the content type.
-        const stored = await this.read(id);
+        const stored = await this.#sessionOf(id, { ...entry, contentType: entry.metadata?.contentType ?? '' });
         return stored === undefined ? [] : [[id, stored.session]];
       });
       return (await Promise.all(checks)).flat();
     };
-    for await (const entry of this.#store.scan(this.#livePrefix)) {
+    for await (const entry of this.#store.scan(this.#livePrefix, { metadata: true })) {
       if (entries.push(entry) === readsInFlightMax) yield* await checkListed();
     }
     yield* await checkListed();
@@ -106,7 +107,8 @@ export class SessionRecords {
 
   /** Includes sessions that have expired but are still stored. */
   async *ids(): AsyncGenerator<string> {
-    for await (const { keyText } of this.#store.scan(this.#livePrefix, { keysOnly: true })) yield this.#idOf(keyText);
+    const keys = this.#store.scan(this.#livePrefix, { keysOnly: true, ...latest });
+    for await (const { keyText } of keys) yield this.#idOf(keyText);
   }
 
   /** Returns whether the condition held. */
@@ -140,7 +142,7 @@ export class SessionRecords {
   }
 
   /** Each call parses the entry again, because the application changes the object that it gets. */
-  async #sessionOf(id: string, entry: Entry | undefined): Promise<StoredSession | undefined> {
+  async #sessionOf(id: string, entry: SessionEntry | undefined): Promise<StoredSession | undefined> {
     if (entry === undefined) return undefined;
     const session = entry.json<SessionData>();
     if (isLive(entry, session)) return { session, etag: entry.etag };
@@ -178,12 +180,12 @@ export class SessionRecords {
   }
 }
 
-function isLive(entry: Entry, session: SessionData): boolean {
+function isLive(entry: SessionEntry, session: SessionData): boolean {
   return Math.min(storedEndOf(entry) ?? Infinity, deadlineOf(session) ?? Infinity) > Date.now();
 }
 
 /** In ms since the epoch. */
-function storedEndOf({ contentType }: Entry): number | undefined {
+function storedEndOf({ contentType }: SessionEntry): number | undefined {
   const end = /; expires=(-?\d+)$/.exec(contentType)?.[1];
   return end === undefined ? undefined : Number(end);
 }

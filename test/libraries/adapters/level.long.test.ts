@@ -180,10 +180,10 @@ describe('limits', () => {
   });
 });
 
-it('declares that it has no snapshots and no synchronous reads', async () => {
+it('declares that it has no explicit snapshots and no synchronous reads', async () => {
   const db = open('manifest');
   await db.open();
-  expect(db.supports).toMatchObject({ implicitSnapshots: false, explicitSnapshots: false, getSync: false });
+  expect(db.supports).toMatchObject({ implicitSnapshots: true, explicitSnapshots: false, getSync: false });
   expect(() => db.snapshot()).toThrow(expect.objectContaining({ code: 'LEVEL_NOT_SUPPORTED' }));
   expect(() => db.getSync('k')).toThrow(expect.objectContaining({ code: 'LEVEL_NOT_SUPPORTED' }));
 });

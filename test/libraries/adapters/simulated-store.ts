@@ -111,12 +111,12 @@ export class SimulatedStore {
     return { succeeded, results };
   }
 
-  async *#scan(range: string | { prefix: string }) {
+  async *#scan(range: string | { prefix: string }, { metadata = false } = {}) {
     await this.before('scan');
-    yield* this.keys(typeof range === 'string' ? range : range.prefix).map((key) => ({
-      ...this.#get(key),
-      contentType: undefined,
-    }));
+    yield* this.keys(typeof range === 'string' ? range : range.prefix).map((key) => {
+      const { contentType, ...entry } = this.#get(key)!;
+      return metadata ? { ...entry, metadata: { contentType } } : entry;
+    });
   }
 }
 

@@ -58,7 +58,7 @@ test('passes the suite of abstract-level, as a database and as a sublevel', { ti
   expect(failures.map((row) => ({ ...row, test: tests!.find(({ id }) => id === row.test)?.name }))).toEqual([]);
   expect(rows.filter(({ skip, todo }) => skip === true || todo === true)).toEqual([]);
   // These change only with the version of abstract-level or with the manifest, which selects the tests.
-  expect([tests!.length, ends!.length, assertions!.length]).toEqual([1358, 1358, 4334]);
+  expect([tests!.length, ends!.length, assertions!.length]).toEqual([1392, 1392, 4378]);
 });
 
 test('the example prints the same on level and on a cluster', async () => {
