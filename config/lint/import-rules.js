@@ -120,7 +120,9 @@ const modules = {
   /** Uses the client's public calls. `keyv` is not a dependency, so its adapter may not import it. */
   'libraries/adapters': {
     values: [
+      'libraries/common/at-instant',
       'libraries/common/conditional-set',
+      'libraries/common/latest',
       'client/connect',
       'client/flotilla-error',
       'client/keys/json-text',

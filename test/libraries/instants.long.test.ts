@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { promisify } from 'node:util';
 import { beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
-import { connect, type Store } from '../../src/client/connect.ts';
+import { connect, FlotillaError, type Store } from '../../src/client/connect.ts';
 import { FlotillaRateLimitStore } from '../../src/libraries/adapters/express-rate-limit.ts';
 import { FlotillaSessionStore } from '../../src/libraries/adapters/express-session.ts';
 import { KeyvFlotilla } from '../../src/libraries/adapters/keyv.ts';
@@ -39,7 +39,7 @@ const expectNoViews = () => expect.poll(() => metric('flotilla_read_views'), { t
 /** The names of the reads that `use` makes on its store. */
 async function callsOf(use: (counted: Store) => Promise<unknown>): Promise<string[]> {
   const calls: string[] = [];
-  const noting = (name: string) => [name, (send: () => unknown) => (calls.push(name), send())];
+  const noting = (name: string) => [name, (send: () => unknown) => (calls.push(name), send())] as const;
   await use(intercepted(store, Object.fromEntries(['getMany', 'page', 'scan', 'snapshot', 'txn'].map(noting))));
   return calls;
 }
@@ -156,6 +156,27 @@ describe('a collection', () => {
       expect(await byPrice.count()).toBe(1010);
     }
     await expectNoViews();
+  });
+
+  it('reads a page again from a new snapshot if it has lost the first', async () => {
+    await fill(3);
+    let pages = 0;
+    const page = (send: () => unknown) => ((pages += 1) === 1 ? Promise.reject(failure('snapshot_expired')) : send());
+    const snapshot = async (send: () => Promise<Store>) => intercepted(await send(), { page });
+    const txn = () => Promise.reject(failure('txn_conflict'));
+    const { entries } = await productsOf(intercepted(store, { snapshot, txn })).by('price').page();
+    expect([entries, pages]).toEqual([itemsOf(3), 2]);
+  });
+
+  it("omits the scan's last key from the error of a lost snapshot, because it has not listed that record", async () => {
+    await fill(3);
+    const cause = failure('snapshot_expired');
+    async function* scan(send: () => AsyncIterable<unknown>) {
+      yield* send();
+      const { code, detail, outcome, retryable } = cause;
+      throw new FlotillaError({ code, detail, outcome, retryable, cause, lastKey: 'products/records/0002' });
+    }
+    await expect(all(productsOf(intercepted(store, { scan })).list())).rejects.toBe(cause);
   });
 
   it('refuses an unknown consistency', async () => {

@@ -14,9 +14,8 @@ import { operationsMax, rangesMax } from '../../api/limits.ts';
 import { isEventLoopTurnOver, waitForEventLoopTurn } from '../../base/event-loop-turns.ts';
 import type { CallOptions, Entry, Page, ScanEntry, Snapshot } from '../../client/connect.ts';
 import { hasCode, invalidArgument } from '../../client/flotilla-error.ts';
-import { withNewSnapshots } from '../../client/keys/held-snapshot.ts';
 import { flexibleSize } from '../../client/library-hooks.ts';
-import { maybeSnapshot } from '../common/at-instant.ts';
+import { maybeSnapshot, withSnapshot } from '../common/at-instant.ts';
 import { Deadline } from '../common/deadline.ts';
 import { maybeJson } from '../common/json.ts';
 import { latest } from '../common/latest.ts';
@@ -94,7 +93,9 @@ export function listings<Value>(
       if (!needsInstant) return countScanned(selection);
       return (
         (await maybeCountShort(selection)) ??
-        withSnapshot(selection, call, (snapshot) => countScanned(readingFrom(selection, snapshot, call)))
+        withSnapshot(definition.store, `${definition.name}/`, call, (snapshot) =>
+          countScanned(readingFrom(selection, snapshot, call)),
+        )
       );
     },
   };
@@ -229,7 +230,7 @@ async function readPage(
     const found = await maybeRecordsAtPage(selection, page, lookup === undefined ? {} : deadline.rest());
     if (found !== undefined) return { entries: found, cursor: page.cursor };
   }
-  return withSnapshot(selection, deadline.rest(), readFrom);
+  return withSnapshot(store, `${definition.name}/`, deadline.rest(), readFrom);
 }
 
 /** Undefined if the range has more entries than one page, or they keep changing. */
@@ -263,18 +264,6 @@ function uncertainOf({ lookup, mayRepeat }: Selection, entries: readonly ScanEnt
   const mayBeMisread = lookup?.index.multiEntry === true && lookup.index.fields.some(isAmbiguous);
   // Otherwise, only an entry that expires can have outlived its record.
   return entries.filter(({ expiresAt }) => mayRepeat || mayBeMisread || expiresAt !== undefined);
-}
-
-/** `read` gets undefined while a member runs 0.9. It runs again if its snapshot is lost. */
-function withSnapshot<Result>(
-  { definition: { store, name } }: Selection,
-  call: CallOptions,
-  read: (snapshot: Snapshot | undefined) => Promise<Result>,
-): Promise<Result> {
-  return withNewSnapshots(async () => {
-    const snapshot = await maybeSnapshot(store, `${name}/`, call);
-    return read(snapshot).finally(() => void snapshot?.release());
-  });
 }
 
 function readingFrom(selection: Selection, snapshot: Snapshot | undefined, call: CallOptions): Selection {

@@ -70,7 +70,7 @@ export interface UpdateOptions extends RecordOptions {
   readonly undefinedFields?: 'keep' | 'remove';
 }
 
-export interface CountOptions extends CallOptions {
+export interface ConsistencyOptions extends CallOptions {
   /**
    * By default, the call shows one instant. `latest` reads each part of the range when it gets there, so it can see later
    * writes, and can miss or repeat a record whose indexed value changes. It never waits for a snapshot or loses one.
@@ -79,7 +79,7 @@ export interface CountOptions extends CallOptions {
   readonly consistency?: 'linearizable' | 'latest';
 }
 
-export interface ListOptions extends CountOptions {
+export interface ListOptions extends ConsistencyOptions {
   /** Default: no limit, or 100 for a page. */
   readonly limit?: number;
   readonly reverse?: boolean;
@@ -141,7 +141,7 @@ export interface Listings<Value, Range> {
    * console.log(await users.by('age').count({ gte: 18 })); // => 1
    * ```
    */
-  count(options?: Range & CountOptions): Promise<number>;
+  count(options?: Range & ConsistencyOptions): Promise<number>;
 }
 
 export interface Index<Value, Types> extends Listings<Value, IndexRange<Types>> {

@@ -59,10 +59,11 @@ it('keeps failing if a new first page would show a write that was made after its
 it('delays later writes until it has its first page, and they keep the bytes that they were called with', async () => {
   const page = Promise.withResolvers();
   const sent: string[] = [];
+  const set = async (key: Buffer, value: Buffer) => sent.push([key, value].join(' '));
   const db = databaseOn({
     page: () => page.promise,
-    set: async (key: Buffer, value: Buffer) => sent.push(`${key} ${value}`),
-    txn: async ({ then }: { then: { key: Buffer; value: Buffer }[] }) => sent.push(`${then[0]!.key} ${then[0]!.value}`),
+    set,
+    txn: ({ then }: { then: { key: Buffer; value: Buffer }[] }) => set(then[0]!.key, then[0]!.value),
   });
   await db.open();
   db.keys();
