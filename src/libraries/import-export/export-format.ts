@@ -72,8 +72,12 @@ function recordLine({ key, value, contentType, ttlMs }: ExportRecord): string {
 
 /** Control characters other than tab and line ends mark binary data, which JSON would inflate sixfold. */
 function bytesField(name: string, data: string | Uint8Array): string {
-  const text = typeof data === 'string' ? data : isUtf8(data) ? asBuffer(data).toString() : undefined;
-  if (text !== undefined && !/[^\P{Cc}\t\n\r]/u.test(text)) return `"${name}":${JSON.stringify(text)}`;
+  const text = typeof data === 'string' ? data : asBuffer(data).toString();
+  // Most keys and many values are printable ASCII without a quote or backslash, which needs no further check or escape.
+  if (!/[^ !#-[\]-~]/.test(text)) return `"${name}":"${text}"`;
+  // Decoding replaces every invalid sequence with this character.
+  const isText = typeof data === 'string' || !text.includes('\ufffd') || isUtf8(data);
+  if (isText && !/[^\P{Cc}\t\n\r]/u.test(text)) return `"${name}":${JSON.stringify(text)}`;
   return `"${name}Base64":"${Buffer.from(data).toString('base64')}"`;
 }
 

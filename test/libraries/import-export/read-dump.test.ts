@@ -71,6 +71,19 @@ describe('an export', () => {
     ]);
   });
 
+  it.each([
+    ['a !#[]~', '"value":"a !#[]~"'],
+    ['a"', String.raw`"value":"a\""`],
+    ['a\\', String.raw`"value":"a\\"`],
+    ['a\t', String.raw`"value":"a\t"`],
+    ['a\x7f', '"valueBase64":"YX8="'],
+    ['a\ufffd', '"value":"a\ufffd"'],
+    [Buffer.of(0x61, 0xff), '"valueBase64":"Yf8="'],
+  ])('writes the value %j as %s', (value, field) => {
+    const lines = exported([{ key: 'k', value: Buffer.from(value), contentType: undefined, ttlMs: undefined }]);
+    expect(lines.split('\n')[1]).toBe(`{"key":"k",${field}}`);
+  });
+
   it('reads back every key and value, wherever the chunks end', async () => {
     const tricky = fc.constantFrom('\ufeff', '"', '\\', '{', '}', ']', '\n', '\r', '\u2028', '🚢', 'a', '"kvs":[');
     const bytes = fc.oneof(fc.uint8Array(), fc.string({ unit: tricky })).map((one) => Buffer.from(one));
