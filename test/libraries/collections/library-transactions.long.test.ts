@@ -146,7 +146,7 @@ describe('a collection', () => {
     const watched = declare(intercepted(store, { getMany }));
     await watched.getMany(['r1', 'r2']);
     await watched.getMany(['r1', 'r2'], { atomic: false });
-    await all(watched.by('n').list());
+    await all(watched.by('n').list({ consistency: 'latest' }));
     expect(given).toEqual([undefined, false, false]);
   });
 });
