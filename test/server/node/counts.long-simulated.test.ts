@@ -68,8 +68,10 @@ describe('a count', () => {
   });
 
   test('reads the first few steps of all partitions together', async () => {
-    const { client, write, count } = await start({ storage: uncached, limits: { scanPieceKeysMax: 20 } });
+    const { nodes, client, write, count } = await start({ storage: uncached, limits: { scanPieceKeysMax: 20 } });
     await write(numbered('k/', 300));
+    // The count starts from the positions of the node's replicas, and takes another round while they lack the writes.
+    await nodes.run(500);
     const rounds = vi.spyOn(client.node.servicePorts()!.backend, 'readShared');
     expect(await count('k/')).toMatchObject({ count: 300 });
     expect(rounds.mock.calls.length).toBeLessThanOrEqual(4);

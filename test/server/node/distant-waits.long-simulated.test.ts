@@ -49,7 +49,7 @@ describe('a backup under writes', () => {
 
   test('has time for another attempt after meeting a short pause of something else', async () => {
     const { nodes, client, backUp } = await start(apart(300), 'n3');
-    const resume = nodes.replica('n1').writeHold.begin((held) => held?.view.close());
+    const resume = nodes.replica('n1').writeHold.begin(() => undefined);
     const backup = backUp();
     await untilAsked(nodes, 'backup.release');
     resume!();

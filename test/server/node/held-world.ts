@@ -43,7 +43,7 @@ export const holds = {
       for (const proceed of held) proceed();
     };
   },
-  'the queued proposals': (nodes) => nodes.replica('n1').writeHold.begin((held) => held?.view.close())!,
+  'the queued proposals': (nodes) => nodes.replica('n1').writeHold.begin(() => undefined)!,
 } satisfies Record<string, Hold>;
 
 /** A smaller page would pass the write queue as a light write. */

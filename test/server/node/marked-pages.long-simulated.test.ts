@@ -8,7 +8,16 @@ import type { ScanQuery } from '../../../src/server/service/scan/merge.ts';
 import { prefixQuery } from '../../tools/simulator/workload/client.ts';
 import { clientContext } from '../../tools/simulator/workload/context.ts';
 import { del, put } from '../../core/kv/partition.ts';
-import { commit, fill, marked, scan, startPage, unshareReads, type PageOptions } from './range-world.ts';
+import {
+  assumeOutdatedMember,
+  commit,
+  fill,
+  marked,
+  scan,
+  startPage,
+  unshareReads,
+  type PageOptions,
+} from './range-world.ts';
 import { Client, start } from './transaction-world.ts';
 import { Nodes } from './world.ts';
 
@@ -79,54 +88,66 @@ test('a mark covers a change between two reads of one partition', async () => {
   expect([keys, await commit(client, [mark])]).toEqual([['p/2', 'p/3', 'p/4'], false]);
 });
 
-describe('a snapshot page', () => {
-  /** After each of the first `times` pages has read partition 1, a key moves there from partition 3 or back. */
-  async function withMovingKey(times: number) {
-    const { nodes, client, other, keys } = await start({ settings: { limits: { scanPiecesAtOnce: 1 } } });
-    let [from, to, moves] = [keys[2], keys[0], 0];
-    await fill(client, [from], 'v'.repeat(100_000));
-    unshareReads(client);
-    let reads = 0;
-    client.intercept = async (step, send) => {
-      if (step === 'range' && (reads += 1) % 3 === 2 && (moves += 1) <= times) {
-        await other.txn({ then: [del(from), put(to, 'v'.repeat(100_000))] });
-        [from, to] = [to, from];
-      }
-      return send();
-    };
-    return { nodes, client };
-  }
+/** After each of the first `times` pages has read partition 1, a key moves there from partition 3 or back. */
+async function withMovingKey(times: number, isOutdated: boolean) {
+  const { nodes, client, other, keys } = await start({ settings: { limits: { scanPiecesAtOnce: 1 } } });
+  let [from, to, moves] = [keys[2], keys[0], 0];
+  await fill(client, [from], 'v'.repeat(100_000));
+  unshareReads(client);
+  if (isOutdated) assumeOutdatedMember(client);
+  let reads = 0;
+  client.intercept = async (step, send) => {
+    if (step === 'range' && (reads += 1) % 3 === 2 && (moves += 1) <= times) {
+      await other.txn({ then: [del(from), put(to, 'v'.repeat(100_000))] });
+      [from, to] = [to, from];
+    }
+    return send();
+  };
+  return { nodes, client };
+}
 
+describe.each([
+  ['with views', false],
+  ['while a member runs 0.9', true],
+])('a snapshot page, %s,', (_name, isOutdated) => {
   test('shows a moving key once, where an ordinary page misses it', async () => {
-    expect((await scan((await withMovingKey(1)).client, 'k')).keys).toHaveLength(0);
-    expect((await scan((await withMovingKey(3)).client, 'k', { snapshot: true })).keys).toHaveLength(1);
+    expect((await scan((await withMovingKey(1, isOutdated)).client, 'k')).keys).toHaveLength(0);
+    expect((await scan((await withMovingKey(3, isOutdated)).client, 'k', { snapshot: true })).keys).toHaveLength(1);
   });
 
   test('holds only the memory of its last attempt', async () => {
     const held: number[] = [];
     for (const times of [0, 6]) {
-      const { client } = await withMovingKey(times);
+      const { client } = await withMovingKey(times, isOutdated);
       const memory = new RequestMemory(client.kv.memory);
-      const request = { query: prefixQuery(Buffer.from('k')), limit: undefined, snapshot: true };
+      const request = { query: prefixQuery(Buffer.from('k')), limit: undefined, consistency: 'snapshot' } as const;
       await client.done(client.kv.scanPage(request, clientContext(5000), memory));
       held.push(memory.bytes);
     }
     expect(held[1]).toBe(held[0]);
   });
 
-  test('fails with a conflict by its deadline if the range keeps changing', async () => {
-    const { nodes, client } = await withMovingKey(Infinity);
-    const { outcome, tookMs } = await nodes.done(startPage(client, 'k', { snapshot: true, timeoutMs: 500 }));
-    expect(outcome).toMatchObject({ code: 'txn_conflict', detail: expect.stringContaining('No snapshot') as string });
-    expect(tookMs).toBeGreaterThan(400);
-    expect(tookMs).toBeLessThan(550);
-  });
-
   test('from one read of one partition needs no validation', async () => {
     const { client } = await start();
     await fill(client, ['{t}1', '{t}2']);
+    if (isOutdated) assumeOutdatedMember(client);
     expect((await scan(client, '{t}', { snapshot: true })).keys).toEqual(['{t}1', '{t}2']);
     await scan(client, '{t}', { snapshot: true, metadata: true });
     expect(client.kv.transactions.ranges.counts.unchanged).toBe(0);
+  });
+});
+
+describe('a snapshot page of a range that keeps changing', () => {
+  test('shows a moving key once', async () => {
+    const { client } = await withMovingKey(Infinity, false);
+    expect((await scan(client, 'k', { snapshot: true, timeoutMs: 500 })).keys).toHaveLength(1);
+  });
+
+  test('fails with a conflict by its deadline while a member runs 0.9', async () => {
+    const { nodes, client } = await withMovingKey(Infinity, true);
+    const { outcome, tookMs } = await nodes.done(startPage(client, 'k', { snapshot: true, timeoutMs: 500 }));
+    expect(outcome).toMatchObject({ code: 'txn_conflict', detail: expect.stringContaining('kept changing') as string });
+    expect(tookMs).toBeGreaterThan(400);
+    expect(tookMs).toBeLessThan(550);
   });
 });

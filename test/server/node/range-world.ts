@@ -15,6 +15,7 @@ import { Nodes, p1 } from './world.ts';
 
 export interface PageOptions extends Partial<ScanQuery> {
   readonly marked?: boolean;
+  /** The page shows one instant, instead of the latest state of each part. */
   readonly snapshot?: boolean;
   readonly limit?: number;
   readonly timeoutMs?: number;
@@ -75,6 +76,11 @@ export async function fill(client: Client, keys: readonly string[], value = 'v')
 export function unshareReads(client: Client): void {
   const own: Partial<KvBackend> = { readShared: () => Promise.resolve([]) };
   Object.assign(client.node.servicePorts()!.backend, own);
+}
+
+/** The client's node reads from now on as it does while a member runs 0.9, which has no views. */
+export function assumeOutdatedMember(client: Client): void {
+  Object.assign(client.kv.snapshots!, { outdatedMember: () => n(2) });
 }
 
 /** Delays all steps of one kind, such as `prepare`, until the returned function is called. */

@@ -7,6 +7,7 @@ import type { ScanQuery } from '../../../src/server/service/scan/merge.ts';
 import { clientContext } from '../../tools/simulator/workload/context.ts';
 import { DiskDatabase } from '../../tools/simulator/world/disk-database.ts';
 import { put } from '../../core/kv/partition.ts';
+import { assumeOutdatedMember } from './range-world.ts';
 import { Client } from './transaction-world.ts';
 import { Nodes, type NodesOptions } from './world.ts';
 
@@ -43,15 +44,15 @@ async function start(
       }
     })();
   });
-  const page = (query: ScanQuery, snapshot = false) => {
-    const request = { query, limit: 1000, mayBeEmpty: true, snapshot };
+  const page = (query: ScanQuery, consistency?: 'snapshot') => {
+    const request = { query, limit: 1000, mayBeEmpty: true, consistency };
     return done(kv.scanPage(request, clientContext(1000), new RequestMemory(kv.memory)));
   };
   const count = (cursor: string | undefined, range = whole) =>
     done(kv.count({ range, cursor, mayBeAbandoned }, clientContext(1000)));
   const remove = (cursor: string | undefined) =>
     done(kv.deletePrefix({ prefix: from, cursor, mayBeAbandoned }, clientContext(1000)));
-  return { nodes, page, count, remove };
+  return { nodes, client, page, count, remove };
 }
 
 /** Sends requests until one returns no cursor. Each must return a new one. */
@@ -118,10 +119,12 @@ describe.each([1, 3])('on %i nodes, where reading a range takes six timeouts,', 
   });
 
   test('a request that cannot be split is too slow, and its leader is not missing', async () => {
-    const { page, count, remove } = await start(100, { nodes, settings: uncounted });
+    const { client, page, count, remove } = await start(100, { nodes, settings: uncounted });
     const tooSlow = { outcome: { type: 'overloaded' } };
-    expect(await page(whole, true)).toMatchObject(tooSlow);
     expect(await count(undefined)).toMatchObject(tooSlow);
+    // Without views, the rest of a short page could not be read at the same instant.
+    assumeOutdatedMember(client);
+    expect(await page(whole, 'snapshot')).toMatchObject(tooSlow);
     const removal = await remove(undefined);
     expect(removal.type === 'incomplete' && removal.deleted).toBeGreaterThan(0);
     expect(JSON.stringify(removal)).not.toContain('no_leader');
