@@ -4,7 +4,9 @@ import { snapshotLimits } from '../../../src/api/limits.ts';
 import { WriteHold } from '../../../src/cluster/replica/write/write-hold.ts';
 import type { BackupCoordinator } from '../../../src/server/service/backup/coordinator.ts';
 import type { Cut } from '../../../src/server/service/backup/cut.ts';
-import { prefixQuery } from '../../tools/simulator/workload/client.ts';
+import { RequestMemory } from '../../../src/server/service/memory-budget.ts';
+import type { ScanEvent } from '../../../src/server/service/scan/delivery.ts';
+import { prefixQuery, sleep } from '../../tools/simulator/workload/client.ts';
 import { clientContext } from '../../tools/simulator/workload/context.ts';
 import { get, put } from '../../core/kv/partition.ts';
 import { keyIn, lettersOf, n, startBackup, twoLeaders, untilAsked } from './backup-world.ts';
@@ -15,9 +17,11 @@ import {
   list,
   openViews,
   partsOf,
+  reasonOf,
   snapshotOf,
   startListing,
   startSnapshot,
+  valuesOf,
 } from './snapshot-world.ts';
 import { numbered, SplitWorld } from './split-world.ts';
 import { Client, start } from './transaction-world.ts';
@@ -190,6 +194,36 @@ describe.each(['before', 'after'] as const)('a snapshot whose keys are overwritt
     const world = await SplitWorld.start();
     expect(await readAfter(world, () => world.split())).toEqual([old, keys.length]);
   });
+});
+
+test("a slow stream of quiet keys survives its holder's loss, although the log has been compacted since it began", async () => {
+  const raft = { logKeepEntries: 40, compactEntriesMin: 5 };
+  const nodes = await Nodes.start({ settings: { raft, limits: { scanPageBytesMax: 1, scanPieceKeysMax: 2 } } });
+  await nodes.lead('n1');
+  const client = new Client(nodes, 'n2');
+  const keys = numbered('quiet/', 12);
+  for (const key of keys) await fill(client, [key], key);
+  const beganAt = nodes.replica('n1').status().lastIndex;
+  const request = { query: prefixQuery(Buffer.from('quiet/')), limit: undefined };
+  const stream = client.kv.scanStream(request, context, new RequestMemory(client.kv.memory));
+  if (stream.type !== 'stream') return expect.unreachable(stream.detail);
+  const events = stream.events[Symbol.asyncIterator]();
+  const seen: string[] = [];
+  const readNext = async (): Promise<boolean> => {
+    const { value: event } = (await client.done(events.next())) as IteratorYieldResult<ScanEvent>;
+    seen.push(event.type === 'items' ? valuesOf(event.items) : event.type === 'end' ? 'end' : reasonOf(event));
+    return event.type === 'items';
+  };
+  // The log then covers 20 seconds.
+  const writeFor = (ms: number): Promise<void> =>
+    repeat(nodes, ms, [() => client.write(put('other', 'v')).then(() => sleep(nodes.world.scheduler, 500))]);
+  await readNext();
+  await writeFor(40_000);
+  nodes.node('n1').kill();
+  await writeFor(25_000);
+  expect(nodes.replica('n2').changes.entryAt(beganAt + 20)).toBeUndefined();
+  while (await readNext());
+  expect(seen.join(' ')).toBe([...keys, 'end'].join(' '));
 });
 
 describe('while the holder of its view is frozen, a snapshot', () => {

@@ -95,10 +95,16 @@ export async function* streamAtInstant(
       ({ reader } = first);
       const { items, more } = first.result;
       memory.maybeReserve(heldBytes - memory.bytes);
-      if (items.length > 0) yield { type: 'items', items };
       const last = items.at(-1);
-      if (reader === undefined || last === undefined) return yield { type: 'end', more };
+      if (reader === undefined || last === undefined) {
+        if (items.length > 0) yield { type: 'items', items };
+        return yield { type: 'end', more };
+      }
       rest = { query: startAfter(request.query, asBuffer(last.key)), limit: limit - items.length };
+      reader.narrowTo(rest.query);
+      // The consumer can take any time for these items too.
+      using _ = snapshots.keepAlive(reader);
+      yield { type: 'items', items };
     } else {
       const found = await snapshots.readerAt({ id, bounds: request.query, isSequential: true }, context);
       if (!(found instanceof InstantReader))
