@@ -254,6 +254,20 @@ describe('while the holder of its view is frozen, a snapshot', () => {
   });
 });
 
+test('a wiped node that has not learnt its cluster yet does not call an id invalid', async () => {
+  const { nodes, client, keys } = await start();
+  await fill(client, keys, 'old');
+  const snapshot = await snapshotOf(client, 'k');
+  const wiped = nodes.node('n3');
+  wiped.kill();
+  wiped.wipe();
+  wiped.start();
+  await nodes.untilEvent(() => wiped.state() === 'up', 1000);
+  expect(wiped.servicePorts()?.clusterId()).toBeUndefined();
+  expect(await list(new Client(nodes, 'n3'), 'k', { snapshot })).toBe('no_leader');
+  expect(await list(client, 'k', { snapshot })).toBe('old old old');
+});
+
 test('a snapshot is closed a minute after its last read or renewal', async () => {
   const { nodes, client, keys } = await start();
   await fill(client, keys, 'old');

@@ -63,6 +63,7 @@ const snapshotExpired = refusal(
 );
 const foundOutdated = refusal('no_leader', 'This node has just found a member that runs 0.9. Retry the request.');
 const invalidId = refusal('invalid_request', 'Invalid snapshot. Pass the id of a snapshot of this cluster unchanged.');
+const noCluster = refusal('no_leader', 'This node has not joined its cluster yet. Read the snapshot at another node.');
 const outsideSnapshot = refusal(
   'invalid_request',
   'The snapshot does not cover these keys. Read within its range, or take a snapshot of a shorter prefix.',
@@ -188,7 +189,8 @@ export class Snapshots {
   }
 
   parse(id: string): Instant | Refusal {
-    return parseInstant(id, this.#ports.clusterId() ?? '') ?? invalidId;
+    const clusterId = this.#ports.clusterId();
+    return clusterId === undefined ? noCluster : (parseInstant(id, clusterId) ?? invalidId);
   }
 
   /**
