@@ -6,6 +6,7 @@ import { lostDisks } from './lost-disks/lost-disks.ts';
 import { operator } from './operator/operator.ts';
 import type { Protocol } from './protocol.ts';
 import { restore } from './restore/restore.ts';
+import { snapshots } from './snapshots/snapshots.ts';
 import { staleReads } from './stale-reads/stale-reads.ts';
 import { stops } from './stops/stops.ts';
 import { tokens } from './tokens/tokens.ts';
@@ -17,6 +18,7 @@ export const protocols: Readonly<Record<string, Protocol>> = {
   listings,
   operator,
   restore,
+  snapshots,
   'stale-reads': staleReads,
   stops,
   tokens,

@@ -7,6 +7,7 @@ import type { LimitsConfig } from '../../../../src/config/config.ts';
 import type { KvBackend, ServicePorts } from '../../../../src/server/service/backend.ts';
 import { KvService } from '../../../../src/server/service/kv-service.ts';
 import { RequestMemory } from '../../../../src/server/service/memory-budget.ts';
+import type { ViewCalls } from '../../../../src/server/service/snapshots/view-calls.ts';
 import type { Random } from '../random.ts';
 import type { SimScheduler } from '../world/scheduler.ts';
 import type { SimNode } from '../world/sim-node.ts';
@@ -28,6 +29,8 @@ export interface ServiceCall<Result> {
   readonly intercept?: (request: KvRequest) => KvRequest | undefined;
   /** Holds a step back for this long, as a stalled node would. */
   readonly delayMs?: (request: KvRequest) => number;
+  /** Wraps the node's calls on views. */
+  readonly views?: (views: ViewCalls) => ViewCalls;
   /** After this long the client considers the response lost. */
   readonly waitMs: number;
   readonly run: (kv: KvService, memory: RequestMemory) => Promise<Result>;
@@ -66,7 +69,8 @@ export function callService<Result>(
     };
     const start = (): Promise<void> => {
       const limits = { ...ports.limits, ...call.limits };
-      const kv = new KvService({ ...ports, limits, backend: intercepted(ports, call) }, allowAll);
+      const views = ports.views && call.views && { views: call.views(ports.views) };
+      const kv = new KvService({ ...ports, ...views, limits, backend: intercepted(ports, call) }, allowAll);
       scheduler.maySettlePromises();
       const running = node.counted(call.run(kv, new RequestMemory(kv.memory)));
       return running.then((result) => respond({ type: 'response', result }), violated);

@@ -27,7 +27,7 @@ function checkRecord({ config, raftChecker, splits }: World, write: StateWrite, 
 
 /** Passes an applied entry of a data partition to the checkers of keys. */
 function checkEntry(world: World, partition: PartitionId, state: MachineState, writes: readonly StateWrite[]): void {
-  const { splits, watches, moments = [] } = world;
+  const { splits, watches, moments = [], observers = [] } = world;
   const entry = splits === undefined ? { writes, revisionBase: 0 } : splits.applied(partition, state, writes);
   for (const child of splits?.abandoned.keys() ?? []) world.raftChecker.abandoned(child);
   if (entry === undefined) return;
@@ -35,6 +35,7 @@ function checkEntry(world: World, partition: PartitionId, state: MachineState, w
   watches.applied({ partition, index: state.appliedIndex, term: state.appliedTerm, revisionBase }, entry.writes);
   watches.timePassed(partition, state, entry.writes);
   for (const checker of moments) checker.applied(partition, state, entry.writes);
+  for (const observer of observers) observer.appliedToKeys?.(partition, state, entry.writes);
 }
 
 /** A node's replica of each partition, according to the map and, once it is open, to its storage. */
@@ -125,6 +126,8 @@ export function observedStorage(
       if (write.compactThrough !== undefined)
         raftChecker.stateDurable(key, storage.durableAppliedIndex(write.partition));
       raftChecker.appended(key, write);
+      const droppedThrough = write.install?.index ?? write.compactThrough;
+      if (droppedThrough !== undefined) for (const one of observers) one.compacted?.(write.partition, droppedThrough);
       if (write.install !== undefined) installing(key.nodeId);
       storage.appendLog(write, () => {
         try {

@@ -21,6 +21,10 @@ import type { WatchChecker } from '../checkers/watch-checker.ts';
 export interface StorageObserver {
   /** Called for each replica that applies the entry, and again after a restart. The first calls are in log order. */
   applied?(partition: PartitionId, state: MachineState, writes: readonly StateWrite[]): void;
+  /** Like `applied`, but only for the open data partitions, and without the rows that a split copies or prunes. */
+  appliedToKeys?(partition: PartitionId, state: MachineState, writes: readonly StateWrite[]): void;
+  /** Some replica drops its log up to this index. */
+  compacted?(partition: PartitionId, through: number): void;
 }
 
 export interface World {
