@@ -24,6 +24,7 @@ export const storyFiles = {
   transactions: [
     () => import('./transactions.ts'),
     () => import('./ranges.ts'),
+    () => import('./snapshots.ts'),
     () => import('./splits.ts'),
     () => import('./backup.ts'),
     () => import('./restore.ts'),

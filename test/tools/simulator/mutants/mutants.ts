@@ -16,6 +16,7 @@ import { renewalMutants } from './renewals.ts';
 import { replicaMutants } from './replica.ts';
 import { restoreMutants } from './restore.ts';
 import { schedulerMutants } from './scheduler.ts';
+import { snapshotMutants } from './snapshots.ts';
 import { spaceMutants } from './space.ts';
 import { splitMutants } from './splits.ts';
 import { storageMutants } from './storage.ts';
@@ -41,6 +42,7 @@ export const mutants = {
   ...transactionMutants,
   ...rangeMutants,
   ...readMutants,
+  ...snapshotMutants,
   ...accessMutants,
   ...splitMutants,
   ...livenessMutants,

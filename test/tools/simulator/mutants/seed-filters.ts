@@ -177,6 +177,14 @@ const filters: Partial<Record<SeededBug, readonly Filter[]>> = {
   'load-by-interval': [runs('diagnosis'), fewFaults],
   'lease-page-skips': [runs('listings'), fewFaults],
   'revoke-all-skips-partition': [runs('listings'), often('isolate leader')],
+  'chunk-unchecked': [runs('snapshots'), severalPartitions, fewFaults],
+  'log-check-ignores-expiry': [runs('snapshots'), fewFaults, longLogs],
+  'view-misses-delete': [runs('snapshots'), fewFaults],
+  'view-past-lock': [runs('snapshots'), severalPartitions, fewFaults],
+  'reopened-view-unchecked': [runs('snapshots'), fewFaults],
+  'reopened-view-ignores-split': [runs('snapshots'), longLogs],
+  'cut-view-without-shares': [runs('snapshots'), severalPartitions, fewFaults],
+  'cut-view-expires-locked': [runs('snapshots'), severalPartitions, fewFaults],
   'dry-run-sets-partitions': [runs('operator'), fewFaults],
   'late-cancel-accepted': [runs('operator'), clusterChanges, spareNodes],
   'status-trusts-follower': [runs('operator'), often('isolate leader')],
@@ -196,6 +204,8 @@ const filters: Partial<Record<SeededBug, readonly Filter[]>> = {
 /** Only faults that aim find these. The filters of the other bugs were tuned without them. */
 const needAim: readonly SeededBug[] = ['page-outlives-term'];
 
+const needSplits: readonly SeededBug[] = ['reopened-view-ignores-split'];
+
 /** Runs with many partitions take longer and find no bug sooner. */
 const partitionsMax = 4;
 
@@ -208,6 +218,6 @@ export function suitsBug(bug: SeededBug, swarm: Swarm): boolean {
   // Small disks replace many of the parameters that the other filters select.
   if (swarm.smallDisks !== Object.hasOwn(spaceMutants, bug)) return false;
   // The filters of bugs outside splits rely on a fixed number of partitions.
-  if (swarm.splits !== Object.hasOwn(splitMutants, bug)) return false;
+  if (swarm.splits !== (Object.hasOwn(splitMutants, bug) || needSplits.includes(bug))) return false;
   return swarm.partitions <= partitionsMax && (filters[bug] ?? []).every((filter) => filter(swarm));
 }
