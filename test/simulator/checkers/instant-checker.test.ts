@@ -3,7 +3,7 @@ import { anyCommand } from '../../../src/core/kv/commands/table.ts';
 import type { StateWrite } from '../../../src/core/kv/types.ts';
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
 import type { LogIndex } from '../../../src/core/raft/types.ts';
-import { InstantChecker, type Sighting } from '../../tools/simulator/protocols/snapshots/instant-checker.ts';
+import { InstantChecker, type Sighting } from '../../tools/simulator/checkers/instant-checker.ts';
 import { QuietChecker } from '../../tools/simulator/protocols/snapshots/quiet-checker.ts';
 import { transaction } from '../../core/kv/partition.ts';
 

@@ -95,7 +95,10 @@ export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOpt
     digests: new DigestChecker(violated, () => scheduler.now()),
     watches,
     ...(splits && { splits }),
-    ...(swarm.transactional && { moments: [ranges.tagged, ranges.spread], rangeReadMs: slowRangeReads(seed) }),
+    ...(swarm.transactional && {
+      moments: [ranges.tagged, ranges.spread, ranges.instants],
+      rangeReadMs: slowRangeReads(seed),
+    }),
     ...(swarm.coldReads && { prefetch: coldReads({ random: new Random(seed, 'prefetches'), scheduler, isDisturbed }) }),
     observers: protocols,
     keyIn: probeKeys(map),

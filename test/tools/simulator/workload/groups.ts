@@ -190,6 +190,7 @@ export class GroupClient {
     const request = {
       query: prefixQuery(Buffer.from(prefix), random.chance(0.3)),
       limit: undefined,
+      consistency: 'latest' as const,
       partitions: (layout: Layout) => [
         ...new Set(checker.keys.flatMap((key) => partitionsOfKey(layout, Buffer.from(key)))),
       ],

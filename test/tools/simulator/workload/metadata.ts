@@ -8,10 +8,13 @@ import type { Operation } from '../../../../src/core/kv/commands/operation.ts';
 import type { TransactionCommand } from '../../../../src/core/kv/commands/transaction.ts';
 import type { LeaseId } from '../../../../src/core/kv/leases.ts';
 import { unconditional } from '../../../../src/core/kv/types.ts';
+import { splitCountCursor } from '../../../../src/server/service/scan/at-instant.ts';
 import { formatPageCursor, resumeScan } from '../../../../src/server/service/scan/cursor.ts';
 import { formatMark } from '../../../../src/server/service/scan/mark.ts';
 import type { ScanItem, ScanQuery } from '../../../../src/server/service/scan/merge.ts';
+import { InstantChecker } from '../checkers/instant-checker.ts';
 import { MomentChecker, ttlHoursOf, type SeenKey } from '../checkers/moment-checker.ts';
+import { countSighting, scanSighting } from '../checkers/sightings.ts';
 import { textOf } from '../checkers/watch-checker.ts';
 import { Violation } from '../violation.ts';
 import { call, pickReady, prefixQuery, sleep } from './client.ts';
@@ -24,6 +27,8 @@ import { sendOnce, type TransactionWorkloadOptions } from './transactions.ts';
 export interface MetadataRanges {
   readonly tagged: MomentChecker;
   readonly spread: MomentChecker;
+  /** For the reads of both that may join a cut, which shows a transaction before all its partitions have finished it. */
+  readonly instants: InstantChecker;
 }
 
 interface Round {
@@ -44,7 +49,10 @@ const wholeLimit = 100;
 const inOneRead = { scanPieceKeysMax: defaults.limits.scanPieceKeysMax };
 
 export function metadataRanges(): MetadataRanges {
-  return { tagged: new MomentChecker('{meta}/', checkLease), spread: new MomentChecker('meta/', checkLease) };
+  const tagged = new MomentChecker('{meta}/', checkLease);
+  const spread = new MomentChecker('meta/', checkLease);
+  const instants = new InstantChecker((key) => key.startsWith(tagged.prefix) || key.startsWith(spread.prefix));
+  return { tagged, spread, instants };
 }
 
 export class MetadataClients {
@@ -139,13 +147,15 @@ export class MetadataClients {
     const consistency = snapshot ? 'snapshot' : 'latest';
     const query = this.#drawQuery(range);
     const checks = range.beginRead();
+    const instant = this.#ranges.instants.beginRead();
     const page = await this.#call({
       limits: snapshot && random.chance(0.5) ? { scanPieceKeysMax: 2 } : inOneRead,
       ...delayOfOne(random, snapshot ? ['range'] : []),
       run: (kv, memory) => kv.scanPage({ query, limit: wholeLimit, consistency }, context(), memory),
     });
     if (page?.type !== 'page' || page.more) return;
-    checks.oneMoment(snapshot ? 'a snapshot page' : 'a page of one partition', seenIn(page.items, query));
+    if (snapshot) instant.ended([scanSighting('a snapshot page', { query, items: page.items, isComplete: true })]);
+    else checks.oneMoment('a page of one partition', seenIn(page.items, query));
     this.reads += 1;
   }
 
@@ -174,21 +184,29 @@ export class MetadataClients {
     const { random } = this.#options;
     const isOneStep = isTagged && random.chance(0.5);
     const bounds = prefixQuery(Buffer.from(range.prefix));
+    const consistency = random.chance(0.5) ? 'latest' : undefined;
     const checks = range.beginRead();
+    const instant = this.#ranges.instants.beginRead();
     let [count, cursor] = [0, random.chance(0.5) ? '0' : undefined];
     do {
-      const request = { range: bounds, cursor, mayBeAbandoned: () => false };
+      const request = { range: bounds, cursor, consistency, mayBeAbandoned: () => false } as const;
       const outcome = await this.#call({
         limits: isOneStep ? inOneRead : { scanPieceKeysMax: random.whole(1, 2) },
         ...delayOfOne(random, cursor === undefined ? [] : ['range']),
         run: (kv) => kv.count(request, clientContext(request.cursor === undefined ? timeoutMs : timeoutMs / 4)),
       });
-      if (outcome?.type === 'refused') throw new Violation('scan', `a count was refused: ${outcome.detail}`);
+      // The views of a count can be lost with their node, and a wiped node cannot read the id in a cursor yet.
+      const mayBeRefused = (code: string): boolean =>
+        splitCountCursor(cursor).id !== undefined && ['snapshot_expired', 'no_leader'].includes(code);
+      if (outcome?.type === 'refused' && !mayBeRefused(outcome.code))
+        throw new Violation('scan', `a count was refused: ${outcome.detail}`);
       if (outcome?.type !== 'counted') return;
+      instant.responded();
       count += outcome.count;
       ({ cursor } = outcome);
     } while (cursor !== undefined);
-    checks.count(count, isOneStep ? 'one' : 'several');
+    if (consistency === 'latest') checks.count(count, isOneStep ? 'one' : 'several');
+    else instant.ended([countSighting(bounds, count)]);
     this.reads += 1;
   }
 

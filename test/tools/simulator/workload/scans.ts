@@ -4,7 +4,7 @@
  */
 import type { Operation } from '../../history/types.ts';
 import type { RequestContext } from '../../../../src/server/service/context.ts';
-import type { KvService } from '../../../../src/server/service/kv-service.ts';
+import type { KvService, ReadMoment } from '../../../../src/server/service/kv-service.ts';
 import type { RequestMemory } from '../../../../src/server/service/memory-budget.ts';
 import { formatPageCursor, resumeScan } from '../../../../src/server/service/scan/cursor.ts';
 import type { ScanRequest } from '../../../../src/server/service/scan/delivery.ts';
@@ -32,6 +32,8 @@ export interface ScansOptions extends ServiceCallOptions {
 const chunkKeysMax = 4;
 const rangeKeysMax = 12;
 const pagedShare = 0.3;
+/** The others show one instant. */
+const latestShare = 0.5;
 /** A scan has no overall deadline. The client gives up after this many timeouts. */
 const timeoutsMax = 20;
 
@@ -65,6 +67,7 @@ export class Scans {
     const query = { from: Buffer.from(keys[0] ?? ''), to: Buffer.from(`${keys.at(-1)}\0`), reverse, keysOnly: false };
     const limit = random.chance(pagedShare) ? random.whole(1, keys.length) : undefined;
     const read = limit === undefined ? readStream : readPages;
+    const consistency = random.chance(latestShare) ? 'latest' : undefined;
     const node = random.pick(nodes);
     const call = now();
     trace.note(() => `scan by ${node.nodeId} of ${keys.join(', ')}`);
@@ -74,7 +77,7 @@ export class Scans {
         node,
         limits: { scanBytesMax: 1, scanPieceKeysMax: random.whole(1, chunkKeysMax), scanPiecesAtOnce: 3 },
         waitMs: timeoutsMax * timeoutMs,
-        run: (kv, memory) => read(kv, { query, limit }, clientContext(timeoutMs), memory),
+        run: (kv, memory) => read(kv, { query, limit, consistency }, clientContext(timeoutMs), memory),
       },
       (reply) => {
         // A scan that failed shows nothing.
@@ -105,7 +108,7 @@ export class Scans {
 /** Undefined if a partition did not respond. */
 async function readStream(
   kv: KvService,
-  request: ScanRequest,
+  request: ScanRequest & ReadMoment,
   context: RequestContext,
   memory: RequestMemory,
 ): Promise<ScanItem[] | undefined> {
@@ -122,14 +125,15 @@ async function readStream(
 /** Undefined if a partition did not respond. */
 async function readPages(
   kv: KvService,
-  { query, limit }: ScanRequest,
+  { query, ...request }: ScanRequest & ReadMoment,
   context: RequestContext,
   memory: RequestMemory,
 ): Promise<ScanItem[] | undefined> {
   const items: ScanItem[] = [];
   for (let cursor: string | undefined; ;) {
     const rest = cursor === undefined ? query : resumeScan(query, cursor);
-    const page = 'type' in rest ? rest : await kv.scanPage({ query: rest, limit, mayBeEmpty: true }, context, memory);
+    const page =
+      'type' in rest ? rest : await kv.scanPage({ ...request, query: rest, mayBeEmpty: true }, context, memory);
     if (page.type === 'refused') throw new Error(`a scan was refused: ${page.detail}`);
     if (page.type === 'failed') return undefined;
     items.push(...page.items);

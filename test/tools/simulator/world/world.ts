@@ -49,7 +49,7 @@ export interface World {
   readonly digests: DigestChecker;
   readonly watches: WatchChecker;
   readonly observers?: readonly StorageObserver[];
-  readonly moments?: readonly MomentChecker[];
+  readonly moments?: readonly Pick<MomentChecker, 'applied'>[];
   /** Draws how long the database scan of a range read takes. The default is no time. */
   readonly rangeReadMs?: () => number;
   /** Without it, nodes never prefetch. `heldMs` is how long a fault still holds the node's reads. */

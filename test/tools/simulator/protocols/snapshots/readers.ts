@@ -8,8 +8,8 @@ import { Violation } from '../../violation.ts';
 import { prefixQuery, sleep } from '../../workload/client.ts';
 import type { TransactionWorkloadOptions } from '../../workload/transactions.ts';
 import type { ReaderCall, ReaderCalls } from './calls.ts';
-import type { CheckedRead, InstantChecker, Sighting } from './instant-checker.ts';
-import { countSighting, lookUpSighting, scanSighting } from './sightings.ts';
+import type { CheckedRead, InstantChecker, Sighting } from '../../checkers/instant-checker.ts';
+import { countSighting, lookUpSighting, scanSighting } from '../../checkers/sightings.ts';
 import { keysOf } from './writers.ts';
 
 /** The calls that share one instant. */

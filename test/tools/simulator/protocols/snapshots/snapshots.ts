@@ -2,7 +2,7 @@
  * Pages, scans of many pages, streams, counts and explicit snapshots race with writes, through changing nodes. What must
  * hold:
  *
- * - All results of one read equal a single state between its call and its first response (`instant-checker.ts`).
+ * - All results of one read equal a single state between its call and its first response (`checkers/instant-checker.ts`).
  * - A snapshot of keys that do not change outlives its views and their nodes (`quiet-checker.ts`).
  * - Readers never pause the writes of a cluster that has one partition.
  * - No view stays open for more than its idle time after the readers have stopped.
@@ -21,7 +21,7 @@ import { sleep } from '../../workload/client.ts';
 import type { Protocol } from '../protocol.ts';
 import { runWhile } from '../waiting.ts';
 import { ReaderCalls } from './calls.ts';
-import { InstantChecker } from './instant-checker.ts';
+import { InstantChecker } from '../../checkers/instant-checker.ts';
 import { QuietChecker } from './quiet-checker.ts';
 import { SnapshotReaders } from './readers.ts';
 import { isFollowed, prefixes, SnapshotWriters, type WriteSpell } from './writers.ts';

@@ -7,7 +7,7 @@ import { call, pickReady, sleep } from '../../workload/client.ts';
 import { clientContext } from '../../workload/context.ts';
 import type { ServiceCall } from '../../workload/service-call.ts';
 import { sendOnce, type TransactionWorkloadOptions } from '../../workload/transactions.ts';
-import type { InstantChecker } from './instant-checker.ts';
+import type { InstantChecker } from '../../checkers/instant-checker.ts';
 
 /** One range spans all partitions, and one lies in a single one. The keys of the third are written only once. */
 export const prefixes = { spread: 'instant/', tagged: '{instant}/', quiet: 'quiet/' } as const;

@@ -2,20 +2,20 @@
  * Records every state of some keys from the entries that replicas apply, and requires all results of one read to equal
  * a single state between its call and its first response.
  *
- * It follows `checkers/moment-checker.ts`, except that a transaction across partitions takes effect all at once, with
+ * It follows `moment-checker.ts`, except that a transaction across partitions takes effect all at once, with
  * the entry that commits it in its home. So no state has half of a transaction, and a cut may show a share that its
  * partition has not finished yet. Only the finishing entry shows a share's writes, so a read is checked after that.
  *
  * A key expires with the first entry whose log time reaches its end. A locked key expires only once it is unlocked.
  */
-import { ByteReader } from '../../../../../src/core/kv/byte-reader.ts';
-import { anyCommand } from '../../../../../src/core/kv/commands/table.ts';
-import type { TransactionCommand } from '../../../../../src/core/kv/commands/transaction.ts';
-import { formatTransactionId, type Intent } from '../../../../../src/core/kv/intents.ts';
-import { isExpired, type MachineState, type StateWrite } from '../../../../../src/core/kv/types.ts';
-import type { PartitionId } from '../../../../../src/core/ports/ids.ts';
-import { isIn, textOf } from '../../checkers/watch-checker.ts';
-import { Violation } from '../../violation.ts';
+import { ByteReader } from '../../../../src/core/kv/byte-reader.ts';
+import { anyCommand } from '../../../../src/core/kv/commands/table.ts';
+import type { TransactionCommand } from '../../../../src/core/kv/commands/transaction.ts';
+import { formatTransactionId, type Intent } from '../../../../src/core/kv/intents.ts';
+import { isExpired, type MachineState, type StateWrite } from '../../../../src/core/kv/types.ts';
+import type { PartitionId } from '../../../../src/core/ports/ids.ts';
+import { isIn, textOf } from './watch-checker.ts';
+import { Violation } from '../violation.ts';
 
 export interface KeyVersion {
   readonly value: string;

@@ -1,8 +1,8 @@
 /** The results of scans, counts and lookups, in the form that `InstantChecker` compares with a state. */
-import { folderOf } from '../../../../../src/core/kv/folders.ts';
-import { isKeyWithin, type KeyBounds } from '../../../../../src/core/kv/key-bounds.ts';
-import type { ScanItem, ScanQuery } from '../../../../../src/server/service/scan/merge.ts';
-import { textOf } from '../../checkers/watch-checker.ts';
+import { folderOf } from '../../../../src/core/kv/folders.ts';
+import { isKeyWithin, type KeyBounds } from '../../../../src/core/kv/key-bounds.ts';
+import type { ScanItem, ScanQuery } from '../../../../src/server/service/scan/merge.ts';
+import { textOf } from './watch-checker.ts';
 import { describeVersion, type KeySpace, type KeyVersion, type Sighting } from './instant-checker.ts';
 
 type ShownFields = Pick<ScanQuery, 'keysOnly' | 'metadata'>;
