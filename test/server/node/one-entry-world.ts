@@ -46,7 +46,7 @@ export async function expireWhileHeld(): Promise<Held> {
   const { nodes, client } = await startAlone();
   await client.done(client.write(put('r/key', 'v', { ttlMs: 200 })));
   const { mark } = await scan(client, 'r/');
-  const resume = nodes.replica('n1').writeHold.begin((state) => state?.view.close())!;
+  const resume = nodes.replica('n1').writeHold.begin(() => undefined)!;
   await nodes.run(10);
   const waiting = startCommit(client, [mark], { then: [put('count', '1')] });
   await nodes.run(300);

@@ -12,7 +12,11 @@ export const backupMutants = {
           '$&.then(async (hold) => { const confirm = await this.#ask(node, confirmRpc, { cut, shares: [] }, timeoutMs); ' +
           "return confirm.type === 'refused' ? confirm : hold; })",
       },
-      { file: 'server/service/backup/held-partition', find: '|| now.point.index !== held.point.index', replace: '' },
+      {
+        file: 'server/service/backup/held-partition',
+        find: 'const { partition } = this.#replica; return',
+        replace: '$& this.confirmed ??=',
+      },
     ],
   },
   'cut-unconfirmed': {
