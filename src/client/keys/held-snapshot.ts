@@ -20,7 +20,8 @@ export class HeldSnapshot {
   id: string;
   /** Set it at every use. */
   isUsed = true;
-  readonly #caller: Caller;
+  /** The timer must not keep a store that the application has dropped without closing it. */
+  readonly #caller: WeakRef<Caller>;
   readonly #prefix: Uint8Array;
   readonly #timer: NodeJS.Timeout;
   #usedAtMs = performance.now();
@@ -28,7 +29,7 @@ export class HeldSnapshot {
   /** `prefix` is a stored key. It only chooses the node to ask. */
   constructor(caller: Caller, id: string, prefix: Uint8Array) {
     this.id = id;
-    this.#caller = caller;
+    this.#caller = new WeakRef(caller);
     this.#prefix = prefix;
     this.#timer = setInterval(() => void this.#renew(), snapshotLimits.renewEveryMs).unref();
   }
@@ -55,7 +56,8 @@ export class HeldSnapshot {
     this.stopRenewing();
     const path = `/v1/snapshots?snapshot=${encodeURIComponent(this.id)}`;
     await this.#caller
-      .call({ method: 'DELETE', path, prefix: this.#prefix, timeoutMs: releaseTimeoutMs })
+      .deref()
+      ?.call({ method: 'DELETE', path, prefix: this.#prefix, timeoutMs: releaseTimeoutMs })
       .catch(() => undefined);
   }
 
@@ -63,11 +65,12 @@ export class HeldSnapshot {
   async #renew(): Promise<void> {
     if (this.isUsed) this.#usedAtMs = performance.now();
     this.isUsed = false;
-    if (performance.now() - this.#usedAtMs > unusedMsMax) return this.stopRenewing();
+    const caller = this.#caller.deref();
+    if (caller === undefined || performance.now() - this.#usedAtMs > unusedMsMax) return this.stopRenewing();
     const path = `/v1/snapshots/renew?snapshot=${encodeURIComponent(this.id)}`;
     try {
       const call = { method: 'POST', path, prefix: this.#prefix, timeoutMs: clientLimits.timeoutMsDefault } as const;
-      this.id = (jsonOf(await this.#caller.call(call), 'not_applied') as ResponseBody<'snapshot'>).snapshot;
+      this.id = (jsonOf(await caller.call(call), 'not_applied') as ResponseBody<'snapshot'>).snapshot;
     } catch (error) {
       if (hasCode(error, 'closed')) this.stopRenewing();
     }
