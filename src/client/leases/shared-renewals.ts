@@ -94,7 +94,10 @@ export class SharedKeepAlives {
     const [{ limits }] = renewals as [Renewal];
     const sharedMs = Math.min(sharedMsMax, limits.timeoutMs * sharedTimeoutShare);
     // Responses that have arrived are read first: this process may be the one that was slow.
-    const timer = setTimeout(() => setImmediate(() => waiting.forEach((renewal) => detach(renewal))), sharedMs);
+    const timer = setTimeout(
+      () => setImmediate(() => waiting.forEach((renewal) => detach(renewal))),
+      Math.max(1, sharedMs),
+    );
     for (const renewal of renewals) {
       const { signal } = renewal.limits;
       const abort = (): void => {

@@ -370,7 +370,7 @@ function within<Result>(
     const giveUp = (): void =>
       finish({ ...failureOf(`no response within ${Math.round(timeoutMs)} ms`), timedOut: true });
     // Pending input is read first: this process may be the one that was slow.
-    const timer = setTimeout(() => setImmediate(giveUp), timeoutMs);
+    const timer = setTimeout(() => setImmediate(giveUp), Math.max(1, timeoutMs));
     if (background === true) timer.unref();
     signal?.addEventListener('abort', giveUp);
     if (signal?.aborted === true) giveUp();
