@@ -11,7 +11,7 @@ const restoringDetail =
   'administrator must run "flotilla restore" again, or "flotilla restore --abort".';
 
 /** `target` is the raw path and query, which a redirect repeats. */
-export function outcomeFailure(outcome: KeyOutcome, kind: 'read' | 'write', target: string): Failure {
+export function outcomeFailure(outcome: KeyOutcome, kind: 'read' | 'watch' | 'write', target: string): Failure {
   switch (outcome.type) {
     case 'refused':
       return refusalFailure(outcome);
@@ -22,7 +22,7 @@ export function outcomeFailure(outcome: KeyOutcome, kind: 'read' | 'write', targ
     case 'disk_full':
       return unavailable(outcome.type, outcome.detail, outcome.partition);
     case 'conflict': {
-      // The API gives a read no `txn_conflict` for a locked key, and clients retry this code.
+      // A read gets 503 for a locked key, because HTTP clients and proxies retry that status, and not 409.
       const code = kind === 'read' ? 'no_leader' : 'txn_conflict';
       const locked = unavailable(code, lockedDetailOf(outcome.key), outcome.partition);
       return outcome.stalled === true ? { ...locked, stalled: true } : locked;
@@ -35,10 +35,10 @@ export function outcomeFailure(outcome: KeyOutcome, kind: 'read' | 'write', targ
       return failure('shutting_down', 'This node is shutting down. Try another node.', { headers: retryAfter });
     case 'unknown':
       // A read changes nothing, so its outcome is never unknown. It is reported as having found no leader.
-      if (kind === 'read') return unavailable('no_leader', outcome.detail, outcome.partition);
+      if (kind !== 'write') return unavailable('no_leader', outcome.detail, outcome.partition);
       return unknownOutcome(outcome);
     case 'in_progress':
-      if (kind === 'read') return unavailable('no_leader', outcome.detail, outcome.partition);
+      if (kind !== 'write') return unavailable('no_leader', outcome.detail, outcome.partition);
       return failure(
         'request_in_progress',
         `An earlier request with this Idempotency-Key is still in progress: ${outcome.detail}`,

@@ -234,6 +234,7 @@ describe('refusals', () => {
       'no_leader',
       '1',
     ],
+    [{ type: 'failed', outcome: { type: 'conflict', partition: onePartition } }, 'txn_conflict', '1'],
     [{ type: 'failed', outcome: { type: 'shutting_down' } }, 'shutting_down', '1'],
   ])('of the node are passed on: %j', async (outcome, code, retryAfter) => {
     const { watchOutcome } = front.node;

@@ -111,7 +111,7 @@ function refusalOf(outcome: Exclude<WatchOutcome, { type: 'watching' }> | Refusa
     case 'too_many':
       return failure('overloaded', `${outcome.detail}.`, { headers: ['Retry-After', '1'] });
     case 'failed':
-      return outcomeFailure(outcome.outcome, 'read', '');
+      return outcomeFailure(outcome.outcome, 'watch', '');
   }
 }
 

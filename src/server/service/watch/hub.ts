@@ -269,9 +269,8 @@ export class WatchHub {
     if (typeof cursor !== 'string' && cursor.positions.size > 0) {
       return this.#start(call, { ...cursor, hash: start.hash }, points);
     }
-    const detail = 'the transactions on these keys did not finish in time';
     const [partition] = start.positions.keys();
-    return { type: 'failed', outcome: { type: 'no_leader', partition: partition as PartitionId, detail } };
+    return { type: 'failed', outcome: { type: 'conflict', partition: partition as PartitionId } };
   }
 
   #watcherOf({ target, fromLeader = false, transactions }: WatchCall, start: WatchStart, sink: WatchSink): Watcher {
