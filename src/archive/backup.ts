@@ -19,7 +19,6 @@ import { decodePosition } from '../api/backup/position.ts';
 import { openBackup } from '../api/backup/reader.ts';
 import { backupLimits } from '../api/limits.ts';
 import { HeldSource } from '../client/held-source.ts';
-import { checkSeconds } from '../client/arguments/seconds.ts';
 import type { BackupSource, Restored, Store } from '../client/connect.ts';
 import { invalidArgument } from '../client/flotilla-error.ts';
 import { durationMs, is, optionsOf } from '../libraries/common/arguments.ts';
@@ -39,10 +38,7 @@ const isBetween = (value: unknown, least: number, most: number): boolean =>
   typeof value === 'number' && value >= least && value <= most;
 
 const checkFollow = optionsOf('followBackup', {
-  every: is.rule('a duration from 100ms to 1h', (it) => {
-    checkSeconds('every', it);
-    return isBetween(durationMs(it), everyMsMin, everyMsMax);
-  }),
+  every: is.rule('a duration from 100ms to 1h', (it) => isBetween(durationMs(it), everyMsMin, everyMsMax)),
   keep: {
     ...is.rule(
       'a duration from 1s to 10 years with a unit, such as "30d"',

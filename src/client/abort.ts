@@ -1,4 +1,5 @@
 /** Cancellation of calls through an `AbortSignal`. */
+import { clearTimeout, setTimeout } from '../base/real-timers.ts';
 import type { FlotillaErrorDetails } from './flotilla-error.ts';
 
 interface SharedListener {
@@ -48,6 +49,21 @@ export async function withOwnSignal<Limits extends { readonly signal?: AbortSign
     // Without a reason, each call would pay for the stack trace of a DOMException.
     stop.abort('The call has ended.');
   }
+}
+
+/** Waits for `ms`. Ends early on an abort, or when the function given to `onStart` is called. */
+export function pause(ms: number, signal: AbortSignal | undefined, onStart?: (end: () => void) => void): Promise<void> {
+  if (signal?.aborted === true) return Promise.resolve();
+  return new Promise((resolve) => {
+    const wake = (): void => {
+      clearTimeout(timer);
+      stopListening?.();
+      resolve();
+    };
+    const timer = ms === Infinity ? undefined : setTimeout(wake, Math.max(0, ms));
+    const stopListening = signal && onAbort(signal, wake);
+    onStart?.(wake);
+  });
 }
 
 function listenTo(signal: AbortSignal): SharedListener {

@@ -29,6 +29,7 @@
  * - Once an attempt of a write may have taken effect, its idempotency key never changes, and an error has the
  *   outcome `unknown` unless the partition's log has decided it. See `Pending.sentAs` and `calls/outcome.ts`.
  * - A call waits only for a limiter that comes after those it holds: turn, gate, lane, flow, connection.
+ * - A write is sent only once the store's earlier watches of its keys have started. See `calls/starting-watches.ts`.
  * - Leader hints, distances and limiters affect only where and when a request is sent.
  */
 import { errorMessage } from '../base/errors.ts';
@@ -87,7 +88,10 @@ export class Connection implements LeaseConnection {
     const hasCandidateOrProbe = (except: ReadonlySet<string>): boolean => caller.routing.hasCandidateOrProbe(except);
     const { nodes, pin } = caller;
     const streams = { nodes, pin, failFast: options.failFast, learnNodes, hasCandidateOrProbe };
-    this.watches = new Watches({ ...streams, placement: new WatchPlacement(caller.routing, nodes) });
+    this.watches = new Watches(
+      { ...streams, placement: new WatchPlacement(caller.routing, nodes) },
+      caller.startingWatches,
+    );
     this.backups = new Backups(streams, caller.openCalls);
     this.cluster = new ClusterCalls(caller, (own) => this.limits(own));
     this.auth = new AuthCalls(caller, (own) => this.limits(own));

@@ -25,6 +25,8 @@ function rule(expected: string, accepts: Rule['accepts']): Rule {
 }
 
 const text = rule('a string', (value) => typeof value === 'string');
+/** For a saved position, which JSON and `URLSearchParams` give as null if there is none. */
+const textOrNull = rule('a string', (value) => value === null || typeof value === 'string');
 const number = rule('a number', (value) => typeof value === 'number');
 /** JSON has null for any other number, which a node takes for an omitted field. */
 const finite = rule('a number', Number.isFinite);
@@ -53,15 +55,6 @@ function defined(
   isHarmless?: (options: Readonly<Record<string, unknown>>) => boolean,
 ): Rule {
   return { ...base, ifUndefined: (options) => (isHarmless?.(options) === true ? undefined : advice) };
-}
-
-/** A duration that is usually short, so that a large number is likely to be milliseconds. */
-function unambiguous(name: string, base: Rule): Rule {
-  const accepts = (value: unknown): boolean => {
-    checkSeconds(name, value);
-    return base.accepts(value);
-  };
-  return { ...base, accepts };
 }
 
 /** An option that the call lacks, with advice. `false` requests nothing, so it is accepted. */
@@ -171,7 +164,13 @@ const waiting = {
   ),
   signal,
 } satisfies Rules<Leases.WaitOptions>;
-const leaseTtl = unambiguous('ttl', ttl);
+const leaseTtl: Rule = {
+  ...ttl,
+  accepts(value) {
+    checkSeconds('ttl', value);
+    return ttl.accepts(value);
+  },
+};
 const lockTtl = { ttl: leaseTtl, lease: unsupported('each lock has a lease of its own, so pass ttl') };
 const held = { ...lockTtl, value: text, shared: unsupported('locks are exclusive') };
 
@@ -268,12 +267,12 @@ export const optionCheckers = {
   scan: optionsOf<Options.FolderScanOptions & { keysOnly: boolean }>('scan', { ...listed, pageSize, ...call }),
   page: optionsOf<Options.PageOptions>('page', {
     ...listed,
-    cursor: rule('a string', (value) => value === null || typeof value === 'string'),
+    cursor: textOrNull,
     marks: flag,
     ...call,
   }),
   snapshot: optionsOf<Options.SnapshotOptions>('snapshot', {
-    id: rule('a string', (value) => value === null || typeof value === 'string'),
+    id: textOrNull,
     ...call,
   }),
   snapshotGet: optionsOf<Options.CallOptions>('snapshot.get', call),
@@ -297,7 +296,7 @@ export const optionCheckers = {
   }),
   watch: optionsOf<InitialWatchOptions & WatchCursorOptions>('watch', {
     ...watched,
-    from: text,
+    from: textOrNull,
     initial: flag,
     bookmarks: flag,
   }),
@@ -417,7 +416,7 @@ export const optionCheckers = {
   revokeToken: optionsOf<RevokeOptions>('revokeToken', { force: flag, ...change }),
   rotateToken: optionsOf<RotateOptions>('rotateToken', {
     ttl,
-    overlap: unambiguous('overlap', duration('10m')),
+    overlap: duration('10m'),
     ...change,
   }),
   whoami: optionsOf<Options.CallOptions>('whoami', call),

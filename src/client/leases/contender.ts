@@ -126,7 +126,7 @@ export class Contender {
     // With the token, a delayed copy of this request cannot release the next lock that uses the lease.
     const path = `${this.name.path}?lease=${encodeURIComponent(this.lease.id)}&token=${token}`;
     const call = { ...change('DELETE', path), key: this.name.prefix, ...limits };
-    const { headers, resent } = await this.#connection.caller.call(call);
+    const { headers, resent } = await this.#connection.caller.write(call, this.name.prefix);
     // A missing key proves nothing if an earlier attempt may have deleted it, or the lease has ended meanwhile.
     this.wasBroken = headers['flotilla-not-held'] === 'true' && resent !== true && this.lease.check() === undefined;
   }
@@ -210,7 +210,7 @@ export class Contender {
     waitingLines.openRequests += Number(waits);
     try {
       // Waiters must not use up the connections that the holder needs to finish.
-      const response = await caller.call(waits ? { ...call, waitMs, unqueued: true } : call);
+      const response = await caller.write(waits ? { ...call, waitMs, unqueued: true } : call, this.name.prefix);
       if (response.resent === true) this.#hasStrayRequest = true;
       const { token, key } = jsonOf(response, 'unknown') as ResponseBody<'lockGrant'>;
       return { token, key };

@@ -78,7 +78,7 @@ export class LeaseKeeper {
   async revoke(id: string, limits: CallLimits): Promise<boolean> {
     this.#revoking.add(id);
     try {
-      await this.#caller.call({ ...change('DELETE', leasePath(id)), partition: homeOf(id), ...limits });
+      await this.#caller.write({ ...change('DELETE', leasePath(id)), partition: homeOf(id), ...limits });
       this.observer?.ended(id);
       return true;
     } catch (error) {

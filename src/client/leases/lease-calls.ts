@@ -157,7 +157,7 @@ export class LeaseCalls {
     const query = new URLSearchParams({ owner });
     for (let revoked = 0; ;) {
       const call = { ...change('DELETE', `/v1/leases?${query.toString()}`), ...anyPartition, ...limits, timeoutMs };
-      const page = jsonOf(await this.#connection.caller.call(call), 'unknown') as ResponseBody<'revokedLeases'>;
+      const page = jsonOf(await this.#connection.caller.write(call), 'unknown') as ResponseBody<'revokedLeases'>;
       revoked += page.revoked;
       if (page.cursor === undefined) return { revoked };
       query.set('cursor', page.cursor);

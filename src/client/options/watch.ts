@@ -11,7 +11,7 @@ export interface WatchOptions extends CallOptions {
    * Resumes after this cursor, taken from `watchCursor` or from an event for the same key or prefix. Default: start
    * now. After `cursor_expired`, discard your copy and start over with `initial`.
    */
-  readonly from?: string;
+  readonly from?: string | null | undefined;
   /** Aborting this signal ends the iteration without an error. */
   readonly signal?: AbortSignal;
   /** Also yields a bookmark with the current cursor every few seconds. Default false. */

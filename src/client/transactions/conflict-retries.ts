@@ -1,7 +1,6 @@
 /** The deadline, the turns and the backoff of a call that starts over after a conflict: `update` and `transaction`. */
 import { performance } from 'node:perf_hooks';
-import { clearTimeout, setTimeout } from '../../base/real-timers.ts';
-import { onAbort } from '../abort.ts';
+import { pause } from '../abort.ts';
 import type { CallLimits } from '../calls/caller.ts';
 import { FlotillaError, undecidedWrite } from '../flotilla-error.ts';
 import { isRangeName, quoteName } from './key-names.ts';
@@ -119,6 +118,8 @@ export class ConflictRetries {
     const { keyTurns } = this.#options;
     const limits = this.#limits(clientLimits.lateRequestMsMin, timeoutMsMax);
     this.#written = names;
+    // A read that the function did not await may still be queued.
+    if (this.#ticket?.state === 'waiting') keyTurns.leave(this.#ticket);
     if (this.#ticket?.state !== 'holding' && names.length > 0) {
       if (names.some((name) => keyTurns.isBusy(name))) return undefined;
       if (!names.some((name) => keyTurns.hasQueue(name))) this.#ticket = this.#join(names, true, () => undefined);
@@ -242,19 +243,4 @@ export class ConflictRetries {
     const detail = `The ${this.#options.call} could not finish within ${this.#totalMs} ms. ${reason}`.trimEnd();
     return new FlotillaError({ code: 'deadline_exceeded', detail, outcome: 'not_applied', retryable: true, cause });
   }
-}
-
-/** Ends early on an abort, or when the function given to `onStart` is called. */
-function pause(ms: number, signal: AbortSignal | undefined, onStart?: (end: () => void) => void): Promise<void> {
-  if (signal?.aborted === true) return Promise.resolve();
-  return new Promise((resolve) => {
-    const wake = (): void => {
-      clearTimeout(timer);
-      stopListening?.();
-      resolve();
-    };
-    const timer = setTimeout(wake, Math.max(0, ms));
-    const stopListening = signal && onAbort(signal, wake);
-    onStart?.(wake);
-  });
 }

@@ -10,16 +10,12 @@
  * Everything here is a hint: any node can serve any watch.
  */
 import { performance } from 'node:perf_hooks';
+import type { WatchedKeys } from '../calls/starting-watches.ts';
 import type { Nodes } from '../routing/nodes.ts';
 import type { Routing } from '../routing/routing.ts';
 
 /** How long a node counts as crowded, and a leader that did not take a watch is not preferred. */
 const avoidMs = 10_000;
-
-export interface WatchedKeys {
-  readonly type: 'key' | 'prefix';
-  readonly bytes: Buffer;
-}
 
 export interface WatchChoice {
   readonly node: string;

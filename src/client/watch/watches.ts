@@ -18,8 +18,8 @@ import type {
   WatchCursorOptions,
   WatchEvent,
 } from '../options/watch.ts';
-import type { WatchedKeys } from './placement.ts';
 import { WatchStarts } from './start-limiter.ts';
+import type { StartingWatches, WatchedKeys } from '../calls/starting-watches.ts';
 
 type Options = Partial<InitialWatchOptions> & Pick<WatchCursorOptions, 'transactions'>;
 
@@ -31,6 +31,13 @@ interface Limits extends CallLimits, Pick<WatchRequest, 'onBegun' | 'syncs'> {
 interface Decoding<Event> extends Pick<WatchRequest, 'isMirror'> {
   /** Undefined skips the line. */
   readonly decode: (line: WatchLine) => Event | undefined;
+}
+
+/** The start of a watch that has neither a cursor nor a listing. */
+interface OwnStart {
+  /** Called at the first iteration. Returns the cursor that was taken before it for a write, if any. */
+  readonly beginLoop: () => Promise<string | undefined> | undefined;
+  readonly onStarted: () => void;
 }
 
 /** The data of a change, in wire format. */
@@ -57,20 +64,67 @@ export class Watches {
   readonly #parts: WatchParts;
   readonly #open = new Set<AbortController>();
   readonly #starts = new WatchStarts();
+  readonly #starting: StartingWatches;
   #closed = false;
   #closedWith = closedRefusal;
 
-  constructor(parts: Omit<WatchParts, 'warning'>) {
+  constructor(parts: Omit<WatchParts, 'warning'>, starting: StartingWatches) {
+    this.#starting = starting;
     this.#parts = { ...parts, warning: this.warning };
   }
 
-  /** The watch starts at the first iteration. */
+  /** The watch starts at the first iteration. Without a cursor or a listing, it starts earlier if the store writes. */
   begin(options: Partial<InitialWatchOptions>, limits: Limits): AsyncIterableIterator<WatchEvent>;
   begin(options: Options, limits: Limits): AsyncIterableIterator<TransactionWatchEvent>;
   begin(options: Options, limits: Limits): AsyncIterableIterator<TransactionWatchEvent> {
     const stop = new AbortController();
+    const startsNow = (options.from ?? undefined) === undefined && options.initial !== true;
+    return this.#iterate(options, limits, stop, startsNow ? this.#ownStart(options, limits, stop.signal) : undefined);
+  }
+
+  /** A watch whose loop has not begun takes only a cursor, so that it holds no connection if the loop never begins. */
+  #ownStart(options: Options, limits: Limits, stopped: AbortSignal): OwnStart {
+    const { promise: started, resolve } = Promise.withResolvers<undefined>();
+    const onStarted = (): void => resolve(undefined);
+    stopped.addEventListener('abort', onStarted);
+    let hasLoop = false;
+    let taken: Promise<string | undefined> | undefined;
+    const takeCursor = async (): Promise<string | undefined> => {
+      const taking = new AbortController();
+      for (const signal of [options.signal, limits.draining, stopped]) abortWith(signal, taking);
+      try {
+        return await this.cursor({ ...options, signal: taking.signal }, limits);
+      } catch (error) {
+        // The loop ends or fails for the same reason.
+        if (taking.signal.aborted) return undefined;
+        throw error;
+      } finally {
+        taking.abort();
+      }
+    };
+    const start = (): void => {
+      if (hasLoop) return;
+      taken = takeCursor();
+      taken.then(onStarted, onStarted);
+    };
+    const { key, prefix = '' } = options;
+    const keys = { type: key === undefined ? 'prefix' : 'key', bytes: Buffer.from(key ?? prefix) } as const;
+    this.#starting.add({ keys, start, started });
+    const beginLoop: OwnStart['beginLoop'] = () => {
+      hasLoop = true;
+      return taken;
+    };
+    return { beginLoop, onStarted };
+  }
+
+  #iterate(
+    options: Options,
+    limits: Limits,
+    stop: AbortController,
+    start?: OwnStart,
+  ): AsyncIterableIterator<TransactionWatchEvent> {
     const decode = options.transactions === true ? (line: WatchLine) => wholeEventOf(line, options) : eventOf;
-    const events = this.#events(options, limits, stop, { isMirror: false, decode });
+    const events = this.#events(options, limits, stop, { isMirror: false, decode }, start);
     return {
       [Symbol.asyncIterator]() {
         return this;
@@ -103,7 +157,8 @@ export class Watches {
     const onBegun = (leftMs: number): void => {
       timer = setTimeout(() => void events.return?.(), Math.max(1, leftMs));
     };
-    const events = this.begin({ ...options, initial: false, bookmarks: true }, { ...limits, onBegun });
+    const watched = { ...options, initial: false, bookmarks: true };
+    const events = this.#iterate(watched, { ...limits, onBegun }, new AbortController());
     try {
       for await (const { cursor } of events) return cursor;
     } finally {
@@ -126,18 +181,23 @@ export class Watches {
     limits: Limits,
     stop: AbortController,
     { isMirror, decode }: Decoding<Event>,
+    start?: OwnStart,
   ): AsyncGenerator<Event, void, undefined> {
     const { signal, bookmarks = false, initial = false } = options;
     const skipped = [bookmarks ? '' : 'bookmark', initial ? '' : 'synced'];
-    const request = { ...requestOf(options, limits), isMirror };
     const isDraining = (): boolean => limits.draining?.aborted === true;
-    if (isDraining() && signal?.aborted !== true) throw new FlotillaError(closedRefusal);
-    if (this.#closed) stop.abort();
-    abortWith(signal, stop);
-    abortWith(limits.draining, stop);
-    this.#open.add(stop);
     try {
-      for await (const line of new ResumableStream(this.#parts, this.#starts, request, stop.signal).all()) {
+      const taken = start?.beginLoop();
+      const request = { ...requestOf(options, limits), isMirror };
+      if (isDraining() && signal?.aborted !== true) throw new FlotillaError(closedRefusal);
+      if (this.#closed) stop.abort();
+      abortWith(signal, stop);
+      abortWith(limits.draining, stop);
+      this.#open.add(stop);
+      const from = taken === undefined ? request.from : await taken;
+      const stream = new ResumableStream(this.#parts, this.#starts, { ...request, from }, stop.signal);
+      for await (const line of stream.all()) {
+        if (line.cursor !== undefined) start?.onStarted();
         const event = decode(line);
         if (event !== undefined && !skipped.includes(event.type)) yield event;
         if (stop.signal.aborted) break;
@@ -150,10 +210,9 @@ export class Watches {
   }
 }
 
-function requestOf(
-  { prefix, key, from, initial = false, transactions = false }: Options,
-  limits: Limits,
-): Omit<WatchRequest, 'isMirror'> {
+function requestOf(options: Options, limits: Limits): Omit<WatchRequest, 'isMirror'> {
+  const { prefix, key, initial = false, transactions = false } = options;
+  const from = options.from ?? undefined;
   if (prefix !== undefined && key !== undefined) {
     throw invalidArgument('Pass either key or prefix, not both. Omit both to watch all keys.');
   }

@@ -177,7 +177,6 @@ it.each<[keyof typeof calls, object, string]>([
   ['delete', { prefix: 'p/' }, 'call deletePrefix'],
   ['lock', { ttl: 30_000 }, 'Write "30000ms" or "30000s".'],
   ['lock', { ttl: '30000' }, 'Write "30000ms"'],
-  ['rotateToken', { overlap: 60_000 }, 'Write "60000ms"'],
   ['lock', { ttl: 86_400_000 }, 'Write "86400000ms"'],
   ['tryLock', { ttl: 1500 }, 'Write "1500ms"'],
   ['lease', { ttl: 60_000 }, 'Write "60000ms"'],
