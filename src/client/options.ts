@@ -228,7 +228,8 @@ export type TxScanOptions = Omit<ScanOptions, keyof CallOptions | 'consistency'>
 /** The reads and writes of one run of `store.transaction`. Writes are buffered until the function returns. */
 export interface Tx {
   /**
-   * Reads each key once. A value that this transaction has set comes back with revision 0 and an empty `etag`.
+   * Reads each key once. A value that this transaction has set comes back with revision 0 and an empty `etag`. The commit
+   * fills in both, so the function can return the entry for its new version.
    *
    * @example
    * ```ts

@@ -244,7 +244,7 @@ export class Snapshot {
 
   #begin(options: CallOptions): CallLimits {
     const { connection, held } = this.#source;
-    connection.nestedCalls.check('A read of a snapshot', 'the methods of tx');
+    connection.nestedCalls.noteRead('A read of a snapshot', 'the methods of tx');
     // The nodes would still serve it while its keys are unchanged, so the mistake would show only under load.
     if (this.#hasEnded) throw invalidArgument('This snapshot has ended. Await its reads within its scope.');
     held.isUsed = true;

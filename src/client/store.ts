@@ -219,7 +219,7 @@ export class Store {
    * ```
    */
   async getMany(keys: Iterable<Key> & object, given: GetManyOptions = {}): Promise<(Entry | undefined)[]> {
-    this.#connection.nestedCalls.check('store.getMany', 'tx.getMany');
+    this.#connection.nestedCalls.noteRead('store.getMany', 'tx.getMany');
     const options = optionCheckers.getMany.copyOf(given);
     const stored = keyList(keys).map((key) => keyBytes(this.#keys.key(key)));
     return withOwnSignal(this.#connection.limits(options), (limits) =>
@@ -418,9 +418,10 @@ export class Store {
   ): Promise<Results>;
   batch(operations: readonly BatchOperation[], options?: BatchOptions): Promise<BatchResult[]>;
   async batch(operations: readonly BatchOperation[], options: BatchOptions = {}): Promise<BatchResult[]> {
-    this.#connection.nestedCalls.check('store.batch', 'the methods of tx');
     optionCheckers.batch.check(options);
     const checked = checkedOperations('batch', operations, this.#keys);
+    const refusal = this.#connection.nestedCalls.noteRead('store.batch', 'the methods of tx');
+    if (refusal !== undefined && checked.some(({ op }) => op !== 'get')) throw refusal;
     return this.#connection.operations.batch(checked, this.#connection.writing(options));
   }
 
@@ -451,9 +452,10 @@ export class Store {
   >(transaction: TransactionOf<Then, Else>, options?: BatchOptions): Promise<Result>;
   txn(transaction: Transaction, options?: BatchOptions): Promise<TxnResult>;
   async txn(transaction: Transaction, options: BatchOptions = {}): Promise<TxnResult> {
-    this.#connection.nestedCalls.check('store.txn', 'the methods of tx');
     optionCheckers.txn.check(options);
     const prepared = prepareTransaction(transaction, this.#keys);
+    const refusal = this.#connection.nestedCalls.noteRead('store.txn', 'the methods of tx');
+    if (refusal !== undefined && prepared.writes) throw refusal;
     return this.#connection.operations.transaction(prepared, this.#connection.writing(options));
   }
 
@@ -483,8 +485,8 @@ export class Store {
   }
 
   /**
-   * Lets a transaction's function make calls that are deliberately not part of the transaction, which are otherwise
-   * refused. Their reads are not validated, and their writes outlive a rollback and are repeated if the function runs
+   * Lets a transaction's function make calls that are deliberately not part of the transaction, which would otherwise
+   * fail it. Their reads are not validated, and their writes outlive a rollback and are repeated if the function runs
    * again. It covers everything that `start` starts, and returns its result. Elsewhere it only calls `start`.
    *
    * @example
@@ -530,7 +532,7 @@ export class Store {
   scan(prefix: Key, options?: ScanOptions & { readonly keysOnly?: false }): AsyncIterable<ScanEntry>;
   scan(prefix: Key, options: AnyScanOptions): AsyncIterable<ScanKey | ScanEntry>;
   scan(...given: Overloaded<Key, AnyScanOptions>): AsyncIterable<ScanKey | ScanEntry | ScanFolder> {
-    this.#connection.nestedCalls.check('store.scan', 'tx.scan');
+    this.#connection.nestedCalls.noteRead('store.scan', 'tx.scan');
     const options = this.#keys.range(withoutAfter(withPrefix(optionCheckers.scan, given)));
     return this.#keys.strip(scanPages(this.#listings, options, this.#connection.limits(options)));
   }
@@ -560,7 +562,7 @@ export class Store {
     options?: PageOptions & ListingShape<KeysOnly, Delimiter>,
   ): Promise<Page<Listed<KeysOnly, Delimiter>>>;
   async page(...given: Overloaded<Key, PageOptions>): Promise<Page<ScanItem>> {
-    this.#connection.nestedCalls.check('store.page', 'tx.scan');
+    this.#connection.nestedCalls.noteRead('store.page', 'tx.scan');
     const options = withPrefix(optionCheckers.page, given);
     return readPage(this.#listings, options, this.#connection.limits(options));
   }
@@ -579,7 +581,7 @@ export class Store {
   count(...options: [] | [CountOptions]): Promise<number>;
   count(prefix: Key, options?: CountOptions): Promise<number>;
   async count(...given: Overloaded<Key, CountOptions>): Promise<number> {
-    this.#connection.nestedCalls.check('store.count', 'tx.scan');
+    this.#connection.nestedCalls.noteRead('store.count', 'tx.scan');
     const options = this.#keys.range(withoutAfter(withPrefix(optionCheckers.count, given)));
     return countKeys(this.#listings, options, this.#connection.limits(options));
   }
@@ -598,7 +600,7 @@ export class Store {
    */
   async snapshot(prefix: Key, options: SnapshotOptions = {}): Promise<Snapshot> {
     const connection = this.#connection;
-    connection.nestedCalls.check('store.snapshot', 'the methods of tx');
+    connection.nestedCalls.noteRead('store.snapshot', 'the methods of tx');
     optionCheckers.snapshot.check(options);
     const own = ownBytes(prefix);
     const stored = bytesOf(this.#keys.target({ prefix: own }).prefix, 'prefix');
@@ -612,8 +614,8 @@ export class Store {
 
   /**
    * Watches a key, a prefix or all keys. Each change is delivered once, in order per key. Without `from`, the watch
-   * starts on the first iteration, after every write acknowledged by then. It resumes on another node if its node
-   * fails, and ends when the loop exits. If the consumer falls too far behind, it fails with `cursor_expired`.
+   * starts on the first iteration or before this store's next write, whichever comes first. It resumes on another node
+   * if its node fails, and ends when the loop exits. If the consumer falls too far behind, it fails with `cursor_expired`.
    *
    * With `initial: true`, it first yields the current entries as puts, then a `synced` event. With
    * `transactions: true`, it yields one event for each write or transaction, with all its changes.
@@ -690,7 +692,7 @@ export class Store {
    * @example
    * ```ts
    * const from = await store.watchCursor('person/');
-   * await store.set('person/7', 'Ada'); // The watch has not started yet, but reports this write.
+   * await store.set('person/7', 'Ada'); // The watch reports this write, also if another process makes it.
    * for await (const event of store.watch('person/', { from })) {
    *   console.log(event.type, event.key); // => put person/7
    *   break;
@@ -966,7 +968,7 @@ export class Store {
 
   #read(method: 'get' | 'getJson' | 'has', key: Key, options: GetOptions): Promise<Entry | undefined> {
     const [call, instead] = readCalls[method];
-    this.#connection.nestedCalls.check(call, instead);
+    this.#connection.nestedCalls.noteRead(call, instead);
     optionCheckers[method].check(options);
     return this.#connection.operations.get(this.#keys.key(key), options, this.#connection.limits(options));
   }

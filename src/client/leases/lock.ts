@@ -184,8 +184,12 @@ export class Lock implements AsyncDisposable {
   }
 
   async #fenced(transaction: Transaction, options: BatchOptions): Promise<TxnResult> {
-    this.#connection.nestedCalls.check('A write through a lock', 'lock.transaction for the whole transaction');
     const prepared = prepareTransaction(transaction, this.#keys, { key: this.key, revision: this.token });
+    const refusal = this.#connection.nestedCalls.noteRead(
+      'A call through a lock',
+      'lock.transaction for the whole transaction',
+    );
+    if (refusal !== undefined && prepared.writes) throw refusal;
     if (prepared.onFailure.some(({ op }) => op !== 'get')) {
       throw invalidArgument('In a fenced transaction, else may only read, because it also runs without the lock.');
     }

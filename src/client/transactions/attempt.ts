@@ -16,11 +16,21 @@ import { checkedPageSize, fetchPage, type FetchedPage, type Listing, type PageRe
 import { jsonText } from '../keys/json-text.ts';
 import { contentOf, withJson } from '../keys/values.ts';
 import { libraryHooks, type CommitGuard, type TxHooks } from '../library-hooks.ts';
-import type { Entry, Key, TransactionFunction, Tx, TxIncrementOptions, TxSetOptions, Value } from '../options.ts';
+import type {
+  Entry,
+  Key,
+  TransactionFunction,
+  Tx,
+  TxIncrementOptions,
+  TxnResult,
+  TxSetOptions,
+  Value,
+} from '../options.ts';
 import type { AttemptSnapshot } from './attempt-snapshot.ts';
 import type { ConflictRetries } from './conflict-retries.ts';
 import { IncludedCalls } from './included-calls.ts';
 import { bytesNamed, nameOf, rangeName, storedName } from './key-names.ts';
+import { ObservedPromise } from './observed-promise.ts';
 import { afterMicrotasks, ReadsInFlight } from './reads-in-flight.ts';
 import { TransactionScans, type ScannedRange } from './range-reads.ts';
 import { tooManyKeys, WriteBuffer, type BufferedTxWrite } from './write-buffer.ts';
@@ -41,6 +51,10 @@ export class TransactionAttempt implements Tx {
   readonly #retries: ConflictRetries;
   readonly #snapshot: AttemptSnapshot | undefined;
   readonly #reads = new Map<string, Promise<Entry | undefined>>();
+  /** The keys whose reads the function has awaited. No other read can have affected it. */
+  readonly #awaited = new Set<string>();
+  /** The entries that the function got for its own writes. The commit gives them their versions. */
+  readonly #ownEntries: { readonly entry: Entry; readonly write: BufferedTxWrite }[] = [];
   readonly #buffer = new WriteBuffer();
   readonly #inFlight = new ReadsInFlight();
   #ranges: TransactionScans | undefined;
@@ -63,36 +77,26 @@ export class TransactionAttempt implements Tx {
     return { ...keyHomeOf(this.#connection, this.#keys), include, allOrNothing, guardCommit };
   }
 
-  async get(key: Key, options?: unknown): Promise<Entry | undefined> {
-    checkExtra(optionCheckers.txGet, options);
-    const name = this.#nameOf(key);
-    this.#inFlight.begin();
-    try {
-      const entry = await this.#lookUp(name);
-      // A key that was read or written before needs no request.
-      if (isEventLoopTurnOver()) await waitForEventLoopTurn();
-      return entry;
-    } finally {
-      this.#inFlight.end();
-    }
+  get(key: Key, options?: unknown): Promise<Entry | undefined> {
+    return this.#get(key, options, (entry) => entry);
   }
 
-  async getJson<Type = unknown>(key: Key, options?: unknown): Promise<Type | undefined> {
-    return (await this.get(key, options))?.json<Type>();
+  getJson<Type = unknown>(key: Key, options?: unknown): Promise<Type | undefined> {
+    return this.#get(key, options, (entry) => entry?.json<Type>());
   }
 
-  async has(key: Key, options?: unknown): Promise<boolean> {
-    return (await this.get(key, options)) !== undefined;
+  has(key: Key, options?: unknown): Promise<boolean> {
+    return this.#get(key, options, (entry) => entry !== undefined);
   }
 
-  async getMany(keys: Iterable<Key> & object, options?: unknown): Promise<(Entry | undefined)[]> {
-    checkExtra(optionCheckers.txGetMany, options);
-    const list = keyList(keys);
-    const unseen = list
-      .map((key) => this.#nameOf(key))
-      .filter((name) => this.#buffer.needsStored(name) && !this.#reads.has(name));
-    this.#retries.willRead(unseen.map((name) => storedName(this.#keys, name)));
-    return Promise.all(list.map((key) => this.get(key)));
+  getMany(keys: Iterable<Key> & object, options?: unknown): Promise<(Entry | undefined)[]> {
+    return this.#observed(async (names) => {
+      checkExtra(optionCheckers.txGetMany, options);
+      for (const key of keyList(keys)) names.push(this.#nameOf(key));
+      const unseen = names.filter((name) => this.#buffer.needsStored(name) && !this.#reads.has(name));
+      this.#retries.willRead(unseen.map((name) => storedName(this.#keys, name)));
+      return Promise.all(names.map((name) => this.#lookUp(name)));
+    });
   }
 
   /** `Tx` derives the type of the items from the options. */
@@ -103,8 +107,8 @@ export class TransactionAttempt implements Tx {
     this.#ranges ??= new TransactionScans({
       keys: this.#keys,
       buffer: this.#buffer,
-      fetch: (whole, part, request) => this.#inFlight.count(this.#fetch(whole, part, request)),
-      waitForEventLoopTurn: () => this.#inFlight.count(waitForEventLoopTurn()),
+      fetch: (whole, part, request) => this.#inFlight.add(this.#fetch(whole, part, request)),
+      waitForEventLoopTurn: () => this.#inFlight.add(waitForEventLoopTurn()),
       checkOpen: () => this.#checkOpen(),
     });
     return this.#ranges.scan(range) as AsyncIterable<never>;
@@ -135,8 +139,8 @@ export class TransactionAttempt implements Tx {
   /**
    * Runs the application's function, and waits for the calls of collections and queues that it has started.
    *
-   * Safety: a function that returns while a read is in flight has not awaited some of its work, which may write once it
-   * has the result. Nothing shows when that work ends, so a commit could hold half of it, and the run fails instead.
+   * Safety: if the function returns while something still awaits a read, that work may write once it has the
+   * result. Nothing shows when that work ends, so a commit could hold half of it, and the run fails instead.
    * Work that waits only for microtasks, as on a read that has just ended, finishes first and is included.
    */
   async run<Result>(run: TransactionFunction<Result>): Promise<Result> {
@@ -151,19 +155,59 @@ export class TransactionAttempt implements Tx {
     }
     if (isAwaited) return result;
     throw invalidArgument(
-      "The transaction's function returned while one of its reads was in flight, so nothing was written. " +
-        'Await every read, and every function to which you pass tx.',
+      "The transaction's function returned while other work was waiting for one of its reads, so nothing was written. " +
+        'Await every read that you use, and every function to which you pass tx.',
     );
   }
 
   /** Rejects if a read failed, even one that the function caught: it would have acted on a key that it did not see. */
   async end(): Promise<EndedAttempt> {
     this.#ended = true;
+    const awaited = [...this.#reads].filter(([name]) => this.#awaited.has(name));
     const versions = await Promise.all(
-      [...this.#reads].map(async ([name, read]) => [name, (await read)?.etag ?? null] as const),
+      awaited.map(async ([name, read]) => [name, (await read)?.etag ?? null] as const),
     );
     const scans = this.#ranges === undefined ? [] : await this.#ranges.end();
     return { versions: new Map(versions), scans, writes: this.#buffer.operations() };
+  }
+
+  /** Gives each entry that shows a committed write the version of that write. */
+  committed(writes: readonly BufferedTxWrite[], results: TxnResult['results']): void {
+    if (this.#ownEntries.length === 0) return;
+    const resultOf = new Map(writes.map((write, at) => [write, results[at]]));
+    for (const { entry, write } of this.#ownEntries) {
+      const result = resultOf.get(write);
+      if (result?.type !== 'put' && result?.type !== 'increment') continue;
+      Object.assign(entry, { revision: result.revision, etag: result.etag });
+    }
+  }
+
+  #get<Result>(key: Key, options: unknown, resultOf: (entry: Entry | undefined) => Result): Promise<Result> {
+    return this.#observed(async (names) => {
+      checkExtra(optionCheckers.txGet, options);
+      const name = this.#nameOf(key);
+      names.push(name);
+      return resultOf(await this.#lookUp(name));
+    });
+  }
+
+  /**
+   * Starts a read, which adds its keys to `names` before it waits. It counts only once something awaits it, so a function
+   * may start reads that it turns out not to need.
+   */
+  #observed<Result>(read: (names: string[]) => Promise<Result>): Promise<Result> {
+    const names: string[] = [];
+    const reading = read(names);
+    if (this.#ended) return reading;
+    let isAwaited = false;
+    return new ObservedPromise(reading, (wantsValue) => {
+      if (isAwaited || !wantsValue) return;
+      // Safety: the commit has not validated this read.
+      if (this.#ended) throw readTooLate();
+      isAwaited = true;
+      for (const name of names) this.#awaited.add(name);
+      void this.#inFlight.add(reading);
+    });
   }
 
   async #settle(): Promise<void> {
@@ -178,12 +222,19 @@ export class TransactionAttempt implements Tx {
   }
 
   async #lookUp(name: string): Promise<Entry | undefined> {
-    if (!this.#buffer.writes.has(name)) return this.#read(name);
+    const entry = await (this.#buffer.writes.has(name) ? this.#readOwnWrite(name) : this.#read(name));
+    // A key that was read or written before needs no request.
+    if (isEventLoopTurnOver()) await waitForEventLoopTurn();
+    return entry;
+  }
+
+  async #readOwnWrite(name: string): Promise<Entry | undefined> {
+    const write = this.#buffer.writes.get(name) as BufferedTxWrite;
     const effect = this.#buffer.effectOn(name);
     const state = effect(this.#buffer.needsStored(name) ? await this.#read(name) : undefined);
     if (state === undefined) return undefined;
     const { value, contentType, expiresAt } = state;
-    return withJson({
+    const entry = withJson({
       ...contentOf(Buffer.from(value)),
       revision: 0,
       etag: '',
@@ -191,6 +242,8 @@ export class TransactionAttempt implements Tx {
       expiresAt,
       stalenessMs: undefined,
     });
+    this.#ownEntries.push({ entry, write });
+    return entry;
   }
 
   #read(name: string): Promise<Entry | undefined> {
@@ -232,6 +285,10 @@ export class TransactionAttempt implements Tx {
         'This transaction has ended, and may have committed without this call. Await every function to which you pass tx.',
       );
   }
+}
+
+function readTooLate(): Error {
+  return invalidArgument('This transaction has ended without this read. Await the read before the function returns.');
 }
 
 /** These methods take no options, so they refuse any. As the callback of `map` or `forEach`, they get an index or a key. */

@@ -2,21 +2,7 @@
  * The calls of collections and queues within one run of a transaction's function. They buffer their writes only after
  * some reads, so a transaction that did not wait for them would commit without those writes.
  */
-
-/** A promise that knows whether anything has awaited it. `await` calls `then` on an instance of a subclass. */
-class ObservedPromise<Result> extends Promise<Result> {
-  static override readonly [Symbol.species] = Promise;
-  isObserved = false;
-
-  // oxlint-disable-next-line unicorn/no-thenable -- it is a promise
-  override then<Value = Result, Recovered = never>(
-    onValue?: ((value: Result) => Value | PromiseLike<Value>) | null,
-    onError?: ((error: unknown) => Recovered | PromiseLike<Recovered>) | null,
-  ): Promise<Value | Recovered> {
-    this.isObserved = true;
-    return super.then(onValue, onError);
-  }
-}
+import { ObservedPromise } from './observed-promise.ts';
 
 export class IncludedCalls {
   readonly #pending = new Set<Promise<void>>();
@@ -31,13 +17,12 @@ export class IncludedCalls {
   }
 
   include<Result>(call: Promise<Result>): Promise<Result> {
-    const result = new ObservedPromise<Result>((resolve) => resolve(call));
-    const ended: Promise<void> = result
+    const result = { isObserved: false };
+    const ended: Promise<void> = call
       .catch((error: unknown) => this.#failures.push({ result, error }))
       .then(() => void this.#pending.delete(ended));
-    result.isObserved = false;
     this.#pending.add(ended);
-    return result;
+    return new ObservedPromise(call, () => (result.isObserved = true));
   }
 
   /** Waits for all calls, including those that start meanwhile. Throws the first error that nothing has awaited. */

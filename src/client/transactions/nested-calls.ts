@@ -1,48 +1,56 @@
 /**
- * Refuses a call on the store from inside a transaction's function. Such a read is not validated at the commit, and such
- * a write outlives a rollback and is repeated when the function runs again.
+ * Fails a transaction whose function calls the store. Such a read is not validated at the commit, and such a write
+ * outlives a rollback and is repeated when the function runs again.
  *
- * The function runs in an async context, which everything that it starts inherits.
+ * The function runs in an async context, which everything that it starts inherits. That includes a batching loader or a
+ * memoized getter, whose result other requests share. A read therefore goes ahead, and only the transaction fails. A
+ * write is refused as well.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { invalidArgument } from '../flotilla-error.ts';
 
-/** A timer that the function has set keeps the context, and may call the store once the function has settled. */
-interface FunctionRun {
+/** One run of a transaction's function. */
+export interface FunctionRun {
+  /** A timer that the function has set keeps the context, and may call the store once the function has settled. */
   hasSettled: boolean;
-  /** The first call that was refused. */
+  /**
+   * The transaction's error, from the first call on the store. Safety: it holds whatever the function returns or throws,
+   * and the function does not run again, because a cache could then serve the same read without a call.
+   */
   refusal?: Error;
 }
 
 export class NestedCalls {
   readonly #context = new AsyncLocalStorage<FunctionRun | undefined>();
 
-  /**
-   * Runs a transaction's function. Safety: it fails with a refusal even if the function has caught that, because the
-   * function may have taken the error for a missing key, or gone on without a write.
-   */
-  async run<Result>(work: () => Result | PromiseLike<Result>): Promise<Result> {
-    const run: FunctionRun = { hasSettled: false };
+  async run<Result>(run: FunctionRun, work: () => Result | PromiseLike<Result>): Promise<Result> {
     try {
-      const result = await this.#context.run(run, work);
-      if (run.refusal !== undefined) throw run.refusal;
-      return result;
+      return await this.#context.run(run, work);
     } finally {
       run.hasSettled = true;
     }
   }
 
-  /** Throws `invalid_argument` inside a transaction's function. `call` and `instead` are as in "store.get" and "tx.get". */
-  check(call: string, instead: string): void {
+  /**
+   * Call it before a read. Inside a transaction's function, it fails that transaction, and returns the error. `call` and
+   * `instead` are as in "store.get" and "tx.get".
+   */
+  noteRead(call: string, instead: string): Error | undefined {
     const run = this.#currentRun();
-    if (run === undefined) return;
+    if (run === undefined) return undefined;
     const refusal = invalidArgument(
       `${call} was called inside a transaction's function, but would not be part of the transaction. Use ${instead}. ` +
         'To make the call outside on purpose, as in a cache or loader that other callers share, wrap it in ' +
         'store.outsideTransaction(() => …).',
     );
     run.refusal ??= refusal;
-    throw refusal;
+    return refusal;
+  }
+
+  /** Like `noteRead`, for a write. It also throws the error. */
+  check(call: string, instead: string): void {
+    const refusal = this.noteRead(call, instead);
+    if (refusal !== undefined) throw refusal;
   }
 
   /** Runs `start`, and everything that it starts, outside any transaction's function. */

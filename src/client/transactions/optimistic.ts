@@ -16,6 +16,7 @@ import { contains, type KeyRange } from '../keys/key-range.ts';
 import type { KeySpace } from '../keys/key-space.ts';
 import { bytesNamed, nameOf, rangeName, storedName } from './key-names.ts';
 import { KeyTurns } from './key-turns.ts';
+import type { FunctionRun } from './nested-calls.ts';
 import type { BufferedTxWrite } from './write-buffer.ts';
 import { ownFunctionMark, type CommitGuard } from '../library-hooks.ts';
 import type { CallOptions, Transaction, TransactionFunction, TxnOperation, TxnResult } from '../options.ts';
@@ -34,7 +35,8 @@ export async function runOptimistic<Result>(
   run: TransactionFunction<Result>,
   options: CallOptions,
 ): Promise<Result> {
-  source.connection.nestedCalls.check('Another transaction', 'the same tx');
+  // Inside another transaction's function, this one may only read.
+  const writeRefusal = source.connection.nestedCalls.noteRead('Another transaction', 'the same tx');
   optionCheckers.transaction.check(options);
   if (typeof run !== 'function') {
     throw invalidArgument(
@@ -51,7 +53,10 @@ export async function runOptimistic<Result>(
   });
   let succeeded = false;
   try {
-    const result = await attemptUntilDone(source, run, retries, ownFunctionMark in options);
+    const result = await attemptUntilDone(source, run, retries, {
+      isOwnFunction: ownFunctionMark in options,
+      writeRefusal,
+    });
     succeeded = true;
     return result;
   } finally {
@@ -63,7 +68,7 @@ async function attemptUntilDone<Result>(
   { connection, keys, commit }: OptimisticSource,
   run: TransactionFunction<Result>,
   retries: ConflictRetries,
-  isOwnFunction: boolean,
+  { isOwnFunction, writeRefusal }: { readonly isOwnFunction: boolean; readonly writeRefusal: Error | undefined },
 ): Promise<Result> {
   let earlier: Versions = new Map();
   /** The last run wrote nothing, and may starve without a snapshot. */
@@ -74,16 +79,19 @@ async function attemptUntilDone<Result>(
       : undefined;
     const attempt = new TransactionAttempt(keys, connection, retries, snapshot);
     const start = (): Promise<Result> => attempt.run(run);
+    const functionRun: FunctionRun = { hasSettled: false };
     const [ran] = await Promise.allSettled([
-      retries.run(isOwnFunction ? start : () => connection.nestedCalls.run(start)),
+      retries.run(isOwnFunction ? start : () => connection.nestedCalls.run(functionRun, start)),
     ]);
     const ended = await (snapshot === undefined ? attempt.end() : endOnSnapshot(attempt, snapshot));
+    if (functionRun.refusal !== undefined) throw functionRun.refusal;
     if (ended === undefined) {
       await retries.retry({ read: [], suspects: [] });
       continue;
     }
     const { versions, scans } = ended;
     const writes = ran.status === 'fulfilled' ? ended.writes : [];
+    if (writeRefusal !== undefined && writes.length > 0) throw writeRefusal;
     const compare = [...versions].map(([name, etag]) => ({ key: bytesNamed(name), etag }));
     const ranges = scans.flatMap(({ marks }) => marks);
     const guards = writes.length > 0 ? attempt.guards : [];
@@ -96,6 +104,7 @@ async function attemptUntilDone<Result>(
       const transaction = { compare, ranges, then: writes.map(asOperation) };
       verdict = limits === undefined ? { isValid: false } : await tryCommit(commit, transaction, limits, retries);
     }
+    if (verdict.results !== undefined) attempt.committed(writes, verdict.results);
     if (verdict.isValid) for (const guard of guards) await guard.committed();
     if (verdict.isValid && ran.status === 'fulfilled') return ran.value;
     if (verdict.isValid && ran.status === 'rejected') throw ran.reason;
@@ -175,7 +184,9 @@ async function tryCommit(
 ): Promise<ReadValidation> {
   try {
     const result = await commit(transaction, signal === undefined ? { timeoutMs } : { timeoutMs, signal });
-    return { isValid: result.succeeded, markExpired: result.markExpired };
+    return result.succeeded
+      ? { isValid: true, results: result.results }
+      : { isValid: false, markExpired: result.markExpired };
   } catch (error) {
     if (!(error instanceof FlotillaError)) throw error;
     if (error.outcome === 'unknown' && transaction.then.length > 0) throw retries.undecided(error);
@@ -186,6 +197,8 @@ async function tryCommit(
 
 interface ReadValidation {
   readonly isValid: boolean;
+  /** The result of each write, if the commit was applied. */
+  readonly results?: TxnResult['results'];
   readonly markExpired?: true | undefined;
   readonly cause?: FlotillaError;
 }

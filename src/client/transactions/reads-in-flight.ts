@@ -17,26 +17,20 @@ export class ReadsInFlight {
     return this.#count === 0;
   }
 
-  begin(): void {
+  /** Counts `read` until it ends, and returns it. */
+  add<Result>(read: Promise<Result>): Promise<Result> {
     this.#count += 1;
-  }
-
-  end(): void {
-    this.#count -= 1;
-    if (this.#count === 0) this.#onIdle?.();
-  }
-
-  async count<Result>(read: Promise<Result>): Promise<Result> {
-    this.begin();
-    try {
-      return await read;
-    } finally {
-      this.end();
-    }
+    read.then(this.#end, this.#end);
+    return read;
   }
 
   /** Resolves when the last read in flight ends. There must be one. */
   idle(): Promise<void> {
     return new Promise((resolve) => (this.#onIdle = resolve));
   }
+
+  readonly #end = (): void => {
+    this.#count -= 1;
+    if (this.#count === 0) this.#onIdle?.();
+  };
 }

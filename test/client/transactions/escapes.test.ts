@@ -1,6 +1,7 @@
 /** Work that would silently miss its transaction: calls on the store, and calls on `tx` that nothing awaits. */
 import { randomUUID } from 'node:crypto';
 import { setImmediate } from 'node:timers/promises';
+import DataLoader from 'dataloader';
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { Store, Tx } from '../../../src/client/connect.ts';
 import { useTemporaryStore } from '../support/temporary-store.ts';
@@ -68,6 +69,60 @@ describe('a call on the store inside a transaction', () => {
     expect((await store.get('counter'))?.text()).toBe('41');
   });
 
+  it.each<[() => Promise<unknown>]>([
+    [() => store.get('k')],
+    [() => store.getMany(['k', 'other'])],
+    [() => Array.fromAsync(store.scan())],
+    [() => store.page()],
+    [() => store.count()],
+    [() => store.snapshot('').then((snapshot) => snapshot.get('k'))],
+    [() => store.batch([{ op: 'get', key: 'k' }])],
+    [() => store.txn({ then: [{ op: 'get', key: 'k' }] })],
+    [() => store.transaction((tx) => tx.getMany(['k', 'other']))],
+  ])('fails the transaction, but not a memoized read that others share: %s', async (read) => {
+    await store.set('k', 'v');
+    let memo: Promise<unknown> | undefined;
+    const running = store.transaction(async (tx) => {
+      await (memo ??= read());
+      tx.set('own', '');
+    });
+    await expect(running).rejects.toMatchObject(refused('store.outsideTransaction'));
+    await expect(memo).resolves.toBeTruthy();
+    expect(await store.has('own')).toBe(false);
+  });
+
+  it('serves the other requests in the batch of a DataLoader', async () => {
+    await store.batch(['a', 'b'].map((key) => ({ op: 'put', key, value: key })));
+    const loader = new DataLoader((keys: readonly string[]) => store.getMany(keys));
+    const running = store.transaction(async (tx) => tx.set('copy', (await loader.load('a'))!.value));
+    const other = loader.load('b');
+    await expect(running).rejects.toMatchObject(refused('Use tx.getMany.'));
+    expect((await other)?.text()).toBe('b');
+    expect((await loader.load('a'))?.text()).toBe('a');
+    expect(await store.has('copy')).toBe(false);
+  });
+
+  it('fails a transaction that met a conflict, whose next run would find the read in a cache', async () => {
+    let memo: Promise<unknown> | undefined;
+    const running = store.transaction(async (tx) => {
+      await tx.getMany(['a', 'b']);
+      if (memo === undefined) await store.outsideTransaction(() => store.set('a', ''));
+      await (memo ??= store.get('k'));
+      tx.set('own', '');
+    });
+    await expect(running).rejects.toMatchObject(refused('Use tx.get.'));
+  });
+
+  it('refuses the writes of another transaction that outlasts the function', async () => {
+    let inner: Promise<unknown> | undefined;
+    const running = store.transaction(() => {
+      inner = store.transaction(async (tx) => tx.set('k', String(await tx.has('k'))));
+    });
+    await expect(running).rejects.toMatchObject(refused('Use the same tx.'));
+    await expect(inner).rejects.toMatchObject(refused('Use the same tx.'));
+    expect(await store.has('k')).toBe(false);
+  });
+
   it('goes ahead in outsideTransaction, and outlives a rollback', async () => {
     const running = store.transaction(async (tx) => {
       tx.set('own', '');
@@ -110,6 +165,7 @@ describe('a call on the store inside a transaction', () => {
 describe('a function that does not await its work', () => {
   it.each<[string, (tx: Tx) => Promise<unknown>]>([
     ['a get', (tx) => tx.get('log')],
+    ['a get with a catch', (tx) => tx.get('log').catch(() => undefined)],
     ['two gets', (tx) => tx.get('log').then(() => tx.getMany(['a', 'b']))],
     ['a scan', (tx) => tx.scan('log')[Symbol.asyncIterator]().next()],
   ])('commits nothing if %s is in flight', async (_, read) => {
@@ -133,6 +189,41 @@ describe('a function that does not await its work', () => {
     await expect(running).rejects.toMatchObject(refused('Await every read'));
     await audit;
     expect(await store.count()).toBe(0);
+  });
+
+  it.each<[(tx: Tx) => Promise<unknown>]>([
+    [(tx) => tx.get('unused')],
+    [(tx) => tx.getJson('unused')],
+    [(tx) => tx.has('unused')],
+    [(tx) => tx.getMany(['unused', 'other'])],
+    [(tx) => tx.get('unused').catch(() => undefined)],
+  ])('commits while a read that nothing awaits is in flight: %s', async (read) => {
+    await store.set('unused', 'not JSON');
+    await store.transaction((tx) => {
+      void read(tx);
+      tx.set('flag', 'on');
+    });
+    expect(await store.has('flag')).toBe(true);
+  });
+
+  it.each([
+    [false, 1],
+    [true, 2],
+  ])('meets a conflict on a key only if it awaits the read (%s)', async (awaits, expectedRuns) => {
+    let runs = 0;
+    await store.transaction(async (tx) => {
+      const [first, second] = [tx.get('first'), tx.get('second')];
+      await first;
+      if ((runs += 1) === 1) await store.outsideTransaction(() => store.set('second', ''));
+      if (awaits) await second;
+      tx.set('flag', 'on');
+    });
+    expect(runs).toBe(expectedRuns);
+  });
+
+  it('does not give the result of a read that the commit has not validated', async () => {
+    const { read } = await store.transaction((tx) => ({ read: tx.get('k') }));
+    await expect(Promise.resolve(read)).rejects.toMatchObject(refused('has ended without this read'));
   });
 
   it('never commits half of it if the read ends just before the function', async () => {
