@@ -120,8 +120,12 @@ export class SplitWorld {
     return page.items.map(({ key }) => Buffer.from(key).toString());
   }
 
-  async count(cursor?: string, timeoutMs = 5000): Promise<Extract<CountOutcome, { type: 'counted' }>> {
-    const request = { range: prefixQuery(Buffer.alloc(0)), cursor, mayBeAbandoned: () => false };
+  async count(
+    cursor?: string,
+    timeoutMs = 5000,
+    consistency?: 'latest',
+  ): Promise<Extract<CountOutcome, { type: 'counted' }>> {
+    const request = { range: prefixQuery(Buffer.alloc(0)), cursor, consistency, mayBeAbandoned: () => false };
     const outcome = await this.client.done(this.client.kv.count(request, clientContext(timeoutMs)));
     if (outcome.type !== 'counted') throw new Error(`the count failed: ${JSON.stringify(outcome)}`);
     return outcome;

@@ -194,7 +194,7 @@ describe('across a split', () => {
     const cursors: string[] = [];
     let total = 0;
     for (let cursor: string | undefined = '0'; cursor !== undefined;) {
-      const part = await world.count(cursor, 8);
+      const part = await world.count(cursor, 8, 'latest');
       [total, cursor] = [total + part.count, part.cursor];
       cursors.push(String(cursor));
       if (cursors.length <= 3) await world.split();
