@@ -164,6 +164,8 @@ describe.each(['before', 'after'] as const)('a snapshot whose keys are overwritt
     if (when === 'before') await overwrite();
     await event();
     if (when === 'after') await overwrite();
+    // The holder may be a follower by now, which applies the writes later.
+    await world.nodes.run(500);
     const request = { range: prefixQuery(Buffer.from('k')), snapshot, cursor: undefined, mayBeAbandoned: () => false };
     const counted = await reader.done(reader.kv.count(request, context));
     return [await list(reader, 'k', { snapshot }), counted.type === 'counted' ? counted.count : counted];
