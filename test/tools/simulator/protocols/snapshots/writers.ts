@@ -3,6 +3,7 @@ import type { Operation } from '../../../../../src/core/kv/commands/operation.ts
 import type { LeaseId } from '../../../../../src/core/kv/leases.ts';
 import { unconditional } from '../../../../../src/core/kv/types.ts';
 import type { RequestContext } from '../../../../../src/server/service/context.ts';
+import { textOf } from '../../checkers/watch-checker.ts';
 import { call, pickReady, sleep } from '../../workload/client.ts';
 import { clientContext } from '../../workload/context.ts';
 import type { ServiceCall } from '../../workload/service-call.ts';
@@ -27,6 +28,8 @@ const writeKinds = ['transfer', 'transfer', 'rename', 'put', 'expiring', 'touch'
 const presentMin = 6;
 /** In this share of transactions the coordinator stalls or fails, so that keys stay locked. */
 const disturbedShare = 0.06;
+/** This share of the expiring keys is renewed by such a transaction, so that the old TTL may end under its lock. */
+const overdueShare = 0.4;
 /** No TTL outlasts the run, because it would keep its partition from idling. */
 const ttlMsMax = 3000;
 
@@ -49,20 +52,29 @@ export class SnapshotWriters {
 
   /** Writes until `isWanted` turns false or `writesMax` is reached. */
   async keepWriting(prefix: string, { writesMax, pauseMs, isWanted }: WriteSpell): Promise<void> {
-    const { scheduler, random, trace } = this.#options;
+    const { scheduler, random } = this.#options;
     // Mostly one kind, so that no other change makes a reader's check fail.
     const usual = random.pick(writeKinds);
     for (let left = writesMax; left > 0 && isWanted(); left -= 1) {
       await sleep(scheduler, random.exponential(pauseMs));
       const kind = random.chance(0.7) ? usual : random.pick(writeKinds);
       if (kind === 'lease' && (this.#lease === undefined || random.chance(0.3))) await this.#replaceLease();
-      const then = this.#draw(prefix, kind);
-      const transaction = { type: 'transaction', compare: [], then, otherwise: [] } as const;
-      const disturbs = random.chance(disturbedShare);
-      const { type } = await sendOnce(this.#options, transaction, { disturbs, idempotencyKey: undefined });
-      trace.text(`snapshot writer ${type}`);
-      trace.note(() => `snapshot writer's ${kind} in ${prefix}: ${type}`);
+      const writes = this.#draw(prefix, kind);
+      await this.#send(writes, random.chance(disturbedShare));
+      if (kind !== 'expiring' || !random.chance(overdueShare)) continue;
+      const touches = writes.map(
+        ({ key }) => ({ type: 'touch', key, conditions: unconditional, ttlMs: ttlMsMax }) as const,
+      );
+      await this.#send(touches, true);
     }
+  }
+
+  async #send(then: readonly Operation[], disturbs: boolean): Promise<void> {
+    const { trace } = this.#options;
+    const transaction = { type: 'transaction', compare: [], then, otherwise: [] } as const;
+    const { type } = await sendOnce(this.#options, transaction, { disturbs, idempotencyKey: undefined });
+    trace.text(`snapshot writer ${type}`);
+    trace.note(() => `snapshot writer's ${then.map((one) => `${one.type} ${textOf(one.key)}`).join(', ')}: ${type}`);
   }
 
   /** It looks at the current state only to choose keys that make the write matter. */
