@@ -4,6 +4,7 @@
  * let a call finish while the store closes. They are found by registered
  * symbols, because the store may come from another copy of the client. An application's test double has none.
  */
+import type { Tx } from './options.ts';
 
 export const libraryHooks = Symbol.for('flotilla.libraryHooks');
 
@@ -53,6 +54,8 @@ export interface KeyHome {
 export interface StoreHooks extends KeyHome {
   /** Throws `invalid_argument` if it is called inside a transaction's function. */
   readonly checkOutside: (call: string, instead: string) => void;
+  /** Inside a transaction's function, it fails that transaction, and lets the read go ahead. */
+  readonly noteRead: (call: string, instead: string) => void;
   /**
    * Begins a call that consists of several, and returns its end. Throws `closed` while the store closes. A plain `close()`
    * waits only for a `write`.
@@ -60,9 +63,13 @@ export interface StoreHooks extends KeyHome {
   readonly beginCall: (kind?: 'write') => () => void;
 }
 
+export type TxReader = Pick<Tx, 'get' | 'getMany' | 'scan'>;
+
 export interface TxHooks extends KeyHome {
   /** Makes the commit wait for a call. The transaction fails with the call's error if the application ignores it. */
   readonly include: <Result>(call: Promise<Result>) => Promise<Result>;
+  /** Runs a call that only reads, through the given reader. Like a read of `tx`, it counts once something awaits it. */
+  readonly read: <Result>(call: (reader: TxReader) => Promise<Result>) => Promise<Result>;
   /** Runs a synchronous function, and takes back its writes if it throws. */
   readonly allOrNothing: (write: () => void) => void;
   /** Adds a guard to the commit of this run of the transaction's function. */

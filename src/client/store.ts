@@ -140,6 +140,7 @@ export class Store {
         return {
           ...keyHomeOf(this.#connection, this.#keys),
           checkOutside: (call, instead) => nestedCalls.check(call, instead),
+          noteRead: (call, instead) => void nestedCalls.noteRead(call, instead),
           beginCall: (kind) => caller.openCalls.beginCompound(kind),
         };
       },

@@ -15,7 +15,7 @@ import type { KeySpace } from '../keys/key-space.ts';
 import { checkedPageSize, fetchPage, type FetchedPage, type Listing, type PageRequest } from '../keys/scan.ts';
 import { jsonText } from '../keys/json-text.ts';
 import { contentOf, withJson } from '../keys/values.ts';
-import { libraryHooks, type CommitGuard, type TxHooks } from '../library-hooks.ts';
+import { libraryHooks, type CommitGuard, type TxHooks, type TxReader } from '../library-hooks.ts';
 import type {
   Entry,
   Key,
@@ -44,6 +44,12 @@ export interface EndedAttempt {
   readonly writes: readonly BufferedTxWrite[];
 }
 
+/** What one call has read. */
+interface CallReads {
+  readonly names: string[];
+  scans?: TransactionScans;
+}
+
 export class TransactionAttempt implements Tx {
   readonly guards: CommitGuard[] = [];
   readonly #keys: KeySpace;
@@ -51,12 +57,13 @@ export class TransactionAttempt implements Tx {
   readonly #retries: ConflictRetries;
   readonly #snapshot: AttemptSnapshot | undefined;
   readonly #reads = new Map<string, Promise<Entry | undefined>>();
-  /** The keys whose reads the function has awaited. No other read can have affected it. */
-  readonly #awaited = new Set<string>();
+  /** The reads that the function has awaited. No other read can have affected it. */
+  readonly #awaited: CallReads[] = [];
   /** The entries that the function got for its own writes. The commit gives them their versions. */
   readonly #ownEntries: { readonly entry: Entry; readonly write: BufferedTxWrite }[] = [];
   readonly #buffer = new WriteBuffer();
   readonly #inFlight = new ReadsInFlight();
+  readonly #pages = { count: 0 };
   #ranges: TransactionScans | undefined;
   #included: IncludedCalls | undefined;
   #ended = false;
@@ -74,7 +81,8 @@ export class TransactionAttempt implements Tx {
       this.#ended ? call : (this.#included ??= new IncludedCalls()).include(call);
     const allOrNothing = (write: () => void): void => this.#buffer.allOrNothing(write);
     const guardCommit = (guard: CommitGuard): void => void this.guards.push(guard);
-    return { ...keyHomeOf(this.#connection, this.#keys), include, allOrNothing, guardCommit };
+    const read: TxHooks['read'] = (call) => this.#observed((reads) => call(this.#readerOf(reads)));
+    return { ...keyHomeOf(this.#connection, this.#keys), include, read, allOrNothing, guardCommit };
   }
 
   get(key: Key, options?: unknown): Promise<Entry | undefined> {
@@ -90,28 +98,15 @@ export class TransactionAttempt implements Tx {
   }
 
   getMany(keys: Iterable<Key> & object, options?: unknown): Promise<(Entry | undefined)[]> {
-    return this.#observed(async (names) => {
+    return this.#observed(async (reads) => {
       checkExtra(optionCheckers.txGetMany, options);
-      for (const key of keyList(keys)) names.push(this.#nameOf(key));
-      const unseen = names.filter((name) => this.#buffer.needsStored(name) && !this.#reads.has(name));
-      this.#retries.willRead(unseen.map((name) => storedName(this.#keys, name)));
-      return Promise.all(names.map((name) => this.#lookUp(name)));
+      return this.#getMany(keys, reads);
     });
   }
 
   /** `Tx` derives the type of the items from the options. */
   scan(...given: Overloaded<Key, Listing>): AsyncIterable<never> {
-    this.#checkOpen();
-    const range = withoutAfter(withPrefix(optionCheckers.txScan, given));
-    checkedPageSize(range);
-    this.#ranges ??= new TransactionScans({
-      keys: this.#keys,
-      buffer: this.#buffer,
-      fetch: (whole, part, request) => this.#inFlight.add(this.#fetch(whole, part, request)),
-      waitForEventLoopTurn: () => this.#inFlight.add(waitForEventLoopTurn()),
-      checkOpen: () => this.#checkOpen(),
-    });
-    return this.#ranges.scan(range) as AsyncIterable<never>;
+    return this.#scan((this.#ranges ??= this.#newScans((read) => this.#inFlight.add(read))), given);
   }
 
   set(key: Key, value: Value, options: TxSetOptions = {}): void {
@@ -163,11 +158,13 @@ export class TransactionAttempt implements Tx {
   /** Rejects if a read failed, even one that the function caught: it would have acted on a key that it did not see. */
   async end(): Promise<EndedAttempt> {
     this.#ended = true;
-    const awaited = [...this.#reads].filter(([name]) => this.#awaited.has(name));
+    const names = new Set(this.#awaited.flatMap((reads) => reads.names));
+    const awaited = [...this.#reads].filter(([name]) => names.has(name));
     const versions = await Promise.all(
       awaited.map(async ([name, read]) => [name, (await read)?.etag ?? null] as const),
     );
-    const scans = this.#ranges === undefined ? [] : await this.#ranges.end();
+    const ranges = [this.#ranges, ...this.#awaited.map((reads) => reads.scans)].filter((each) => each !== undefined);
+    const scans = ranges.length === 0 ? [] : (await Promise.all(ranges.map((each) => each.end()))).flat();
     return { versions: new Map(versions), scans, writes: this.#buffer.operations() };
   }
 
@@ -183,7 +180,7 @@ export class TransactionAttempt implements Tx {
   }
 
   #get<Result>(key: Key, options: unknown, resultOf: (entry: Entry | undefined) => Result): Promise<Result> {
-    return this.#observed(async (names) => {
+    return this.#observed(async ({ names }) => {
       checkExtra(optionCheckers.txGet, options);
       const name = this.#nameOf(key);
       names.push(name);
@@ -192,12 +189,12 @@ export class TransactionAttempt implements Tx {
   }
 
   /**
-   * Starts a read, which adds its keys to `names` before it waits. It counts only once something awaits it, so a function
+   * Starts a read, which notes each key in `reads` before it reads it. It counts only once something awaits it, so a function
    * may start reads that it turns out not to need.
    */
-  #observed<Result>(read: (names: string[]) => Promise<Result>): Promise<Result> {
-    const names: string[] = [];
-    const reading = read(names);
+  #observed<Result>(read: (reads: CallReads) => Promise<Result>): Promise<Result> {
+    const reads: CallReads = { names: [] };
+    const reading = read(reads);
     if (this.#ended) return reading;
     let isAwaited = false;
     return new ObservedPromise(reading, (wantsValue) => {
@@ -205,8 +202,44 @@ export class TransactionAttempt implements Tx {
       // Safety: the commit has not validated this read.
       if (this.#ended) throw readTooLate();
       isAwaited = true;
-      for (const name of names) this.#awaited.add(name);
+      this.#awaited.push(reads);
       void this.#inFlight.add(reading);
+    });
+  }
+
+  /** Its reads are not counted as in flight, because `#observed` counts the whole call that makes them. */
+  #readerOf(reads: CallReads): TxReader {
+    return {
+      get: async (key) => (await this.#getMany([key], reads))[0],
+      getMany: (keys) => this.#getMany(keys, reads),
+      scan: (...given: Overloaded<Key, Listing>) => this.#scan((reads.scans ??= this.#newScans((read) => read)), given),
+    };
+  }
+
+  async #getMany(keys: Iterable<Key> & object, reads: CallReads): Promise<(Entry | undefined)[]> {
+    const names = keyList(keys).map((key) => this.#nameOf(key));
+    for (const name of names) reads.names.push(name);
+    const unseen = names.filter((name) => this.#buffer.needsStored(name) && !this.#reads.has(name));
+    this.#retries.willRead(unseen.map((name) => storedName(this.#keys, name)));
+    return Promise.all(names.map((name) => this.#lookUp(name)));
+  }
+
+  #scan(scans: TransactionScans, given: Overloaded<Key, Listing>): AsyncIterable<never> {
+    this.#checkOpen();
+    const range = withoutAfter(withPrefix(optionCheckers.txScan, given));
+    checkedPageSize(range);
+    return scans.scan(range) as AsyncIterable<never>;
+  }
+
+  /** `track` gets everything for which a scan waits. */
+  #newScans(track: <Result>(read: Promise<Result>) => Promise<Result>): TransactionScans {
+    return new TransactionScans({
+      keys: this.#keys,
+      buffer: this.#buffer,
+      pages: this.#pages,
+      fetch: (whole, part, request) => track(this.#fetch(whole, part, request)),
+      waitForEventLoopTurn: () => track(waitForEventLoopTurn()),
+      checkOpen: () => this.#checkOpen(),
     });
   }
 

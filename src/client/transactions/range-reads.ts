@@ -31,6 +31,8 @@ export interface RangeSource {
   readonly keys: KeySpace;
   /** The function's writes so far. */
   readonly buffer: WriteBuffer;
+  /** The pages that all scans of the run have requested. */
+  readonly pages: { count: number };
   /** Fetches a page of `range`, which is a part of the scan `whole`. Keys are relative to the namespace. */
   readonly fetch: (whole: Listing, range: Listing, request: PageRequest) => Promise<FetchedPage>;
   /** Lets the event loop run. The scan counts as a read in flight meanwhile. */
@@ -109,7 +111,7 @@ export class TransactionScans {
     const { range, pages } = scan;
     // The first page is small, because the function may stop early. Later ones are large, because marks are limited.
     const pageSize = pages.length === 0 ? checkedPageSize(range) : (range.pageSize ?? clientLimits.txPageSizeDefault);
-    if (this.#requests.length >= rangesMax) {
+    if (this.#source.pages.count >= rangesMax) {
       throw invalidArgument(
         `A transaction may scan ${rangesMax} pages, and each scan takes at least one. Split the work, or raise pageSize.`,
       );
@@ -128,6 +130,7 @@ export class TransactionScans {
       pages.push({ ...page, items: page.items.map(withoutValue) });
       return page;
     });
+    this.#source.pages.count += 1;
     this.#requests.push(fetched);
     return fetched;
   }

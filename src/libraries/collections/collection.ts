@@ -2,7 +2,7 @@
 import type { Store } from '../../client/connect.ts';
 import { invalidArgument } from '../../client/flotilla-error.ts';
 import { checkOwner, plainCall } from '../common/arguments.ts';
-import { insideTransaction, outsideTransaction, type WriteGuard } from '../common/transactions.ts';
+import { insideTransaction, outsideTransaction, readsInside, type WriteGuard } from '../common/transactions.ts';
 import { asWholeCalls } from '../common/whole-calls.ts';
 import { builtCheck } from './build-state.ts';
 import { buildIndexes, dropIndex, repairIndexes } from './build.ts';
@@ -21,6 +21,12 @@ import { watch } from './watch.ts';
 import { recordWrites } from './writes.ts';
 
 export type * from './types.ts';
+
+/** Ties a collection's calls to their store or transaction. */
+interface CallGuards {
+  readonly read: <Calls extends object>(callsIn: (scope: Scope) => Calls) => Calls;
+  readonly write: WriteGuard;
+}
 
 /**
  * Declares a collection, whose keys begin with `name/`. The schema checks writes and reads, and gives the types.
@@ -56,9 +62,13 @@ export function collection<Input, Value, const Indexes extends IndexDefinitions<
   };
   const lookups = indexes.map((index) => ({ index, checkBuilt: builtCheck(definition, index) }));
   const outside = outsideTransaction(store, name);
+  const scope = storeScope(store, name);
   type Calls = Collection<Input, Value, Indexes>;
   return {
-    ...recordCalls(definition, lookups, storeScope(store, name), outside),
+    ...recordCalls(definition, lookups, scope, {
+      read: (callsIn) => asWholeCalls(store, callsIn(scope)),
+      write: outside,
+    }),
     ...outside<Pick<Calls, 'clear' | 'dropIndex'>>({
       clear: async (given = {}) => clear(definition, plainCall(given)),
       dropIndex: async (index, given = {}) => dropIndex(store, checkedIndex(name, '', index), plainCall(given)),
@@ -68,8 +78,10 @@ export function collection<Input, Value, const Indexes extends IndexDefinitions<
       repairIndexes: async (given = {}) => repairIndexes(definition, plainCall(given)),
     }),
     in(tx) {
-      const guard = insideTransaction(store, name, tx);
-      return recordCalls(definition, lookups, transactionScope(tx), guard);
+      return recordCalls(definition, lookups, transactionScope(tx), {
+        read: (callsIn) => readsInside(tx, (reader) => callsIn(transactionScope(tx, reader))),
+        write: insideTransaction(store, name, tx),
+      });
     },
     watch: (given = {}) => watch(definition, given),
   };
@@ -85,10 +97,8 @@ function recordCalls<Input, Value, Indexes>(
   definition: CollectionDefinition<Value>,
   lookups: readonly Lookup[],
   scope: Scope,
-  guard: WriteGuard,
+  { read, write }: CallGuards,
 ): Records<Input, Value, Indexes> {
-  const whole = <Calls extends object>(calls: Calls): Calls =>
-    scope.isTransaction ? calls : asWholeCalls(definition.store, calls);
   const writeScope: Scope = {
     ...scope,
     transact: (run, call) =>
@@ -97,13 +107,13 @@ function recordCalls<Input, Value, Indexes>(
       }),
   };
   return {
-    ...whole(listings(definition, scope)),
-    ...whole(recordReads(definition, scope)),
-    ...guard(recordWrites<Input, Value>(definition, writeScope)),
-    ...guard(bulkWrites<Input, Value>(definition, writeScope)),
+    ...read((own) => listings(definition, own)),
+    ...read((own) => recordReads(definition, own)),
+    ...write(recordWrites<Input, Value>(definition, writeScope)),
+    ...write(bulkWrites<Input, Value>(definition, writeScope)),
     by(name) {
       const lookup = lookups.find(({ index }) => index.name === name);
-      if (lookup !== undefined) return whole(indexCalls(definition, scope, lookup)) as never;
+      if (lookup !== undefined) return read((own) => indexCalls(definition, own, lookup)) as never;
       throw invalidArgument(`The collection ${definition.name} has no index "${String(name)}".`);
     },
   };

@@ -78,7 +78,7 @@ export const pageCall = optionsOf('page', { ...listingRules, cursor: is.any() })
 export const watchCall = optionsOf('watch', {
   id: { ...is.any(), ifUndefined: () => 'That would watch every record. If that is meant, omit it.' },
   initial: is.type('boolean'),
-  from: is.type('string'),
+  from: is.rule('a cursor, or null', (it) => it === null || typeof it === 'string'),
   onInvalid: is.type('function'),
   ...is.call,
 });

@@ -3,7 +3,7 @@ import type { CallOptions, ScanEntry, Snapshot, Store, Tx } from '../../client/c
 import { Deadline } from '../common/deadline.ts';
 import { latest } from '../common/latest.ts';
 import { abandonable, hooksOf } from '../common/transactions.ts';
-import { ownFunction } from '../../client/library-hooks.ts';
+import { ownFunction, type TxReader } from '../../client/library-hooks.ts';
 import type { TxScanOptions } from '../../client/options.ts';
 
 /** A transaction, or a store or snapshot with the options of one call. */
@@ -24,7 +24,7 @@ export function storeScope(store: Store, name: string): Scope {
   return {
     isTransaction: false,
     reader(call, atomic = false) {
-      hooks?.checkOutside(`A read of ${name}`, `${name}.in(tx)`);
+      hooks?.noteRead?.(`A read of ${name}`, `${name}.in(tx)`);
       return {
         get: (key) => store.get(key, call),
         getMany: (keys) => store.getMany(keys, atomic ? call : { ...call, atomic }),
@@ -52,12 +52,12 @@ export function ownTransaction<Result>(
   return store.transaction(run, { ...call, ...ownFunction });
 }
 
-export function transactionScope(tx: Tx): Scope {
-  return { isTransaction: true, reader: (call) => transactionReader(tx, call), transact: (run) => run(tx) };
+export function transactionScope(tx: Tx, reader: TxReader = tx): Scope {
+  return { isTransaction: true, reader: (call) => transactionReader(reader, call), transact: (run) => run(tx) };
 }
 
 /** As on a store, each read gets the whole timeout. One that the call gives up on remains a read of the transaction. */
-function transactionReader(tx: Tx, call: CallOptions): CollectionReader {
+function transactionReader(tx: TxReader, call: CallOptions): CollectionReader {
   const reader = tx as CollectionReader;
   if (new Deadline(call).isUnlimited) return reader;
   const wait = <Result>(read: Promise<Result>): Promise<Result> => abandonable(tx, new Deadline(call).wait(read));

@@ -355,7 +355,7 @@ export interface Collection<Input, Value = Input, Indexes = unknown> extends Rec
    */
   clear(options?: CallOptions): Promise<number>;
   /**
-   * Yields the changes to the records, in order per record. It starts at the first iteration.
+   * Yields the changes to the records, in order per record. It sees the writes that its store makes after this call.
    *
    * @example
    * ```ts
@@ -409,7 +409,7 @@ export interface RecordWatchOptions extends CallOptions, Pick<ListOptions, 'onIn
   /** First yields the current records as puts, and then `synced`. */
   readonly initial?: boolean;
   /** Resumes after the event with this cursor. */
-  readonly from?: string | undefined;
+  readonly from?: string | null | undefined;
 }
 
 /** After `reset`, changes were missed: discard what earlier events told you. With `initial`, a new listing follows. */

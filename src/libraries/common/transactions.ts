@@ -1,13 +1,13 @@
 /** Keeps a write of a collection or queue from silently missing the transaction that it was meant for. */
 import type { Store, Tx } from '../../client/connect.ts';
 import { invalidArgument } from '../../client/flotilla-error.ts';
-import { libraryHooks, type StoreHooks, type TxHooks } from '../../client/library-hooks.ts';
+import { libraryHooks, type StoreHooks, type TxHooks, type TxReader } from '../../client/library-hooks.ts';
 import { checkTx } from './arguments.ts';
 
 /** Wraps every method of an object of writes. The methods must be async functions. */
 export type WriteGuard = <Writes extends object>(writes: Writes) => Writes;
 
-type WriteCall = (...words: unknown[]) => Promise<unknown>;
+type AsyncCall = (...words: unknown[]) => Promise<unknown>;
 
 export function hooksOf(store: Store): StoreHooks | undefined {
   return Reflect.get(store, libraryHooks) as StoreHooks | undefined;
@@ -44,8 +44,23 @@ export function insideTransaction(store: Store, name: string, tx: Tx): WriteGuar
   );
 }
 
+/**
+ * For reads within `tx`. Each method of `callsOn` gets a reader of its own, so that the commit can ignore a call that
+ * nothing has awaited. `list` needs none, because it reads only while it is iterated.
+ */
+export function readsInside<Calls extends object>(tx: Tx, callsOn: (reader: TxReader) => Calls): Calls {
+  const hooks = Reflect.get(tx, libraryHooks) as TxHooks | undefined;
+  // A transaction of an older client lacks this hook.
+  if (hooks?.read === undefined) return callsOn(tx);
+  return guardWith((method, direct) =>
+    method === 'list'
+      ? direct
+      : (...words) => hooks.read((reader) => (Reflect.get(callsOn(reader), method) as AsyncCall)(...words)),
+  )(callsOn(tx));
+}
+
 /** For a read that may give up on its request. The commit then waits for the request, instead of refusing to go ahead. */
-export function abandonable<Result>(tx: Tx, read: Promise<Result>): Promise<Result> {
+export function abandonable<Result>(tx: TxReader, read: Promise<Result>): Promise<Result> {
   return (Reflect.get(tx, libraryHooks) as TxHooks | undefined)?.include(read) ?? read;
 }
 
@@ -56,9 +71,9 @@ export function allOrNothing(tx: Tx, write: () => void): void {
   else hooks.allOrNothing(write);
 }
 
-function guardWith(wrap: (method: string, write: WriteCall) => WriteCall): WriteGuard {
+function guardWith(wrap: (method: string, write: AsyncCall) => AsyncCall): WriteGuard {
   return (writes) => {
-    const guarded = Object.entries(writes).map(([method, write]) => [method, wrap(method, write as WriteCall)]);
+    const guarded = Object.entries(writes).map(([method, write]) => [method, wrap(method, write as AsyncCall)]);
     return Object.fromEntries(guarded) as typeof writes;
   };
 }
