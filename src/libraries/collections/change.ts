@@ -108,9 +108,10 @@ export async function ownerOf(
 ): Promise<StoredRecord | undefined> {
   const id = await holderOf(reader, entry);
   if (id === undefined) return undefined;
-  const text = (await reader.get(records.keyOf(id)))?.text();
+  const source = await reader.get(records.keyOf(id));
+  const text = source?.text();
   if (text === undefined) return undefined;
-  return index.entriesOf(id, maybeJson(text)).includes(entry) ? { id, text } : undefined;
+  return index.entriesOf(id, maybeJson(text)).includes(entry) ? { id, text, source } : undefined;
 }
 
 /** The id that an entry names. */

@@ -17,6 +17,7 @@ import { checkCollection, checkIndex } from './options.ts';
 import { recordReads } from './reads.ts';
 import { storeScope, transactionScope, type Scope } from './scope.ts';
 import type { Collection, IndexDefinition, IndexDefinitions, Records, Schema } from './types.ts';
+import { etagOf } from './versions.ts';
 import { watch } from './watch.ts';
 import { recordWrites } from './writes.ts';
 
@@ -83,6 +84,7 @@ export function collection<Input, Value, const Indexes extends IndexDefinitions<
         write: insideTransaction(store, name, tx),
       });
     },
+    etagOf,
     watch: (given = {}) => watch(definition, given),
   };
 }

@@ -113,5 +113,5 @@ async function rewriteEntries(definition: CollectionDefinition, tx: Tx, { id, st
     const leftMs = current.expiresAt === undefined ? undefined : await ttlsOf(tx).leftMs(definition, key, current);
     for (const entry of added) draft.add({ key: entry, text: JSON.stringify(id), ttlMs: entryTtlMs(leftMs) });
   }
-  draft.apply();
+  await draft.apply();
 }

@@ -16,9 +16,12 @@ import { withListedIndexes, type CollectionDefinition, type StoredRecord } from 
 import { putOptionsOf, type DraftWrite, type EntryReader } from './draft.ts';
 import { listAgeMsMax } from './index-list.ts';
 import { explainedTimeout } from './older-owners.ts';
+import { withVersion, type Versioned } from './versions.ts';
 
 export interface NewRecord extends StoredRecord {
   readonly ttlMs: number | undefined;
+  /** The value that the call returns. */
+  readonly result: unknown;
 }
 
 interface Creation {
@@ -40,7 +43,11 @@ export async function maybeCreate(
   const creation = await deadline.wait(maybePlan(definition, records)).catch((error: unknown) => {
     throw explainedTimeout(definition, error);
   });
-  if (creation === undefined || !(await maybeApply(definition.store, creation, commitCall(deadline)))) return false;
+  if (creation === undefined) return false;
+  const written = await maybeApply(definition.store, creation, commitCall(deadline));
+  if (written === undefined) return false;
+  const versions = new Map(creation.puts.map(({ key }, at) => [key, written[at]]));
+  for (const { id, result } of records) withVersion(result, versions.get(definition.records.keyOf(id)));
   await creation.guard.committed();
   return true;
 }
@@ -62,13 +69,19 @@ async function maybePlan(declared: CollectionDefinition, records: readonly NewRe
   return new Set(absent).size === absent.length && (await guard.mayCommit()) ? { absent, puts, guard } : undefined;
 }
 
-async function maybeApply(store: Store, { absent, puts }: Creation, call: CallOptions): Promise<boolean> {
+/** Returns the version of each put, or undefined if a key is in the way. */
+async function maybeApply(
+  store: Store,
+  { absent, puts }: Creation,
+  call: CallOptions,
+): Promise<readonly Versioned[] | undefined> {
   try {
     // A single put is that of a record without entries, and so only its own key was taken for absent.
     if (puts.length === 1) {
       const [put] = puts as [DraftWrite];
       const options = { ...putOptionsOf(put), ...call, ifNoneMatch: '*' } as const;
-      return (await maybeSet(store, put.key, put.text as string, options)) !== undefined;
+      const result = await maybeSet(store, put.key, put.text as string, options);
+      return result && [result];
     }
     const compare = absent.map((key) => ({ key, exists: false }));
     const then = puts.map((put) => ({
@@ -77,11 +90,12 @@ async function maybeApply(store: Store, { absent, puts }: Creation, call: CallOp
       value: put.text as string,
       ...putOptionsOf(put),
     }));
-    return (await store.txn({ compare, then }, call)).succeeded;
+    const { succeeded, results } = await store.txn({ compare, then }, call);
+    return succeeded ? results : undefined;
   } catch (error) {
     if (!(error instanceof FlotillaError)) throw error;
     if (error.outcome === 'unknown') throw undecidedWrite('insert', error);
-    if (error.code === 'txn_conflict') return false;
+    if (error.code === 'txn_conflict') return undefined;
     throw error;
   }
 }

@@ -8,6 +8,7 @@ import { invalid, type Issues } from '../common/errors.ts';
 import type { IndexList, ListedIndex } from './index-list.ts';
 import { elementsMax, type IndexKeys, type RecordKeys } from './layout.ts';
 import type { Item, ListOptions, Schema } from './types.ts';
+import { withVersion, type Versioned } from './versions.ts';
 
 export interface CollectionDefinition<Value = unknown> {
   readonly store: Store;
@@ -21,6 +22,8 @@ export interface CollectionDefinition<Value = unknown> {
 export interface StoredRecord {
   readonly id: string;
   readonly text: string;
+  /** The entry or event that the text is from. */
+  readonly source?: Versioned | undefined;
 }
 
 /** Fails with `invalid_value` unless the input fits the schema and every index. */
@@ -54,7 +57,7 @@ export async function decodeRecord<Value>(
   record: StoredRecord,
 ): Promise<Value> {
   if (isEventLoopTurnOver()) await waitForEventLoopTurn();
-  return decode(schema, records.keyOf(record.id), record.text);
+  return withVersion(await decode(schema, records.keyOf(record.id), record.text), record.source);
 }
 
 /** Undefined if the record does not fit the schema, and `onInvalid` has been told. */

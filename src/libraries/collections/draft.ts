@@ -5,9 +5,11 @@
  * Safety: a draft lives within one turn of `inOrder`, so no other call of a collection changes what it has read.
  */
 import type { Entry, Tx } from '../../client/connect.ts';
+import type { Encoded } from '../common/codec.ts';
 import { asJson } from '../common/json.ts';
 import { allOrNothing } from '../common/transactions.ts';
 import { recordExpiry, ttlsOf } from './expiry.ts';
+import { withVersion } from './versions.ts';
 
 /** What a write needs to know about a key. As in a transaction, one that has been written has an empty ETag. */
 export type SeenEntry = Pick<Entry, 'text' | 'etag' | 'expiresAt'>;
@@ -30,6 +32,7 @@ export class WriteDraft implements EntryReader {
   readonly #writes: DraftWrite[] = [];
   readonly #latest = new Map<string, DraftWrite>();
   readonly #listeners: (() => void)[] = [];
+  readonly #results: (Encoded<unknown> & { readonly key: string })[] = [];
 
   constructor(tx: Tx) {
     this.tx = tx;
@@ -52,8 +55,13 @@ export class WriteDraft implements EntryReader {
     this.#listeners.push(listener);
   }
 
-  /** Throws if the transaction has no room for all the writes. */
-  apply(): void {
+  /** The call returns this value for the record at `key`, so it needs the record's version. */
+  addResult(key: string, encoded: Encoded<unknown>): void {
+    this.#results.push({ key, ...encoded });
+  }
+
+  /** Writes before it returns. Fails if the transaction has no room for all the writes. */
+  async apply(): Promise<void> {
     const { tx } = this;
     allOrNothing(tx, () => {
       for (const write of this.#writes) {
@@ -63,6 +71,12 @@ export class WriteDraft implements EntryReader {
     });
     for (const { key, ttlMs } of this.#writes) if (ttlMs !== undefined) ttlsOf(tx).remember(key, ttlMs);
     for (const listener of this.#listeners) listener();
+    if (this.#results.length === 0) return;
+    // This takes no request. A value that a later write of the same call has replaced never gets a version.
+    const entries = await tx.getMany(this.#results.map(({ key }) => key));
+    for (const [at, { value, text }] of this.#results.entries()) {
+      withVersion(value, entries[at]?.text() === text ? entries[at] : { etag: '' });
+    }
   }
 }
 

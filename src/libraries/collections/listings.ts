@@ -274,7 +274,8 @@ function readingFrom(selection: Selection, snapshot: Snapshot | undefined, call:
 async function recordsOf(selection: Selection, scanned: ScanEntry[]): Promise<StoredRecord[]> {
   const { definition, scope, lookup, reader, call } = selection;
   const { records } = definition;
-  if (lookup === undefined) return scanned.map(({ keyText, text }) => ({ id: records.idOf(keyText), text: text() }));
+  if (lookup === undefined)
+    return scanned.map((source) => ({ id: records.idOf(source.keyText), text: source.text(), source }));
   const entries = scope.isTransaction ? await withoutExpired(definition, scanned, call) : scanned;
   const stored = await reader.getMany(entries.map((entry) => records.keyOf(entry.json<string>())));
   return matchingRecords(lookup.index, selection, entries, stored);
@@ -313,7 +314,11 @@ function matchingRecords(
   entries: readonly ScanEntry[],
   stored: readonly (Entry | undefined)[],
 ): StoredRecord[] {
-  const found = entries.map((entry, at) => ({ id: entry.json<string>(), text: stored[at]?.text() ?? '' }));
+  const found = entries.map((entry, at) => ({
+    id: entry.json<string>(),
+    text: stored[at]?.text() ?? '',
+    source: stored[at],
+  }));
   return found.filter((record, at) => listedEntryOf(index, record, selection) === entries[at]?.keyText);
 }
 

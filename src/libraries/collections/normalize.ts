@@ -69,7 +69,7 @@ async function rewrite(step: BuildStep, tx: Tx, id: string): Promise<Rewrite> {
     await inOrder(tx, planChange(definition, tx, change), async () => {
       const draft = new WriteDraft(tx);
       await draftGuardedChange(definition, draft, change);
-      draft.apply();
+      await draft.apply();
     });
     return 'rewritten';
   } catch (error) {

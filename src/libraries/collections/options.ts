@@ -1,6 +1,7 @@
 /** The options of a collection's calls. Each function checks them, and returns those that go on to the store. */
 import { isRecord, type Rule } from '../../client/arguments/option-checker.ts';
 import { durationMs, is, optionsOf } from '../common/arguments.ts';
+import { isCondition } from './versions.ts';
 
 export const checkCollection = optionsOf('collection', {
   schema: { ...is.schema, required: true },
@@ -13,24 +14,28 @@ export const checkIndex = optionsOf('an index', {
   multiEntry: is.type('boolean'),
 });
 
-const noCondition: Rule = {
-  accepts: () => false,
-  problem: 'is not supported: use insert or update',
-  unsupported: true,
-  ifUndefined: () => 'A collection takes no conditions: use insert or update.',
-};
+const ttl = is.rule('seconds, or a duration such as "60s"', (it) => Boolean(durationMs(it)));
 
-const writeRules = {
-  ttl: is.rule('seconds, or a duration such as "60s"', (it) => Boolean(durationMs(it))),
-  ifMatch: noCondition,
-  ifNoneMatch: noCondition,
+const conditionRules = {
+  ifMatch: {
+    ...is.rule('an ETag with its quotes, "*", or null for an absent record', isCondition),
+    ifUndefined: () => 'The write would be unconditional. For no condition, omit ifMatch.',
+  },
+  ifNoneMatch: unsupported('use insert'),
   ...is.call,
 };
 
-export const writeCall = optionsOf('a write', writeRules);
+export const writeCall = optionsOf('a write', {
+  ...conditionRules,
+  ttl,
+  ifMatch: unsupported('pass it to set, update, upsert or delete'),
+});
+export const setCall = optionsOf('a write', { ...conditionRules, ttl });
+export const deleteCall = optionsOf('delete', conditionRules);
 
 export const updateCall = optionsOf('update', {
-  ...writeRules,
+  ...conditionRules,
+  ttl,
   undefinedFields: is.rule('"keep" or "remove"', (it) => it === 'keep' || it === 'remove'),
 });
 
@@ -82,6 +87,11 @@ export const watchCall = optionsOf('watch', {
   onInvalid: is.type('function'),
   ...is.call,
 });
+
+function unsupported(advice: string): Rule {
+  const problem = `is not supported: ${advice}`;
+  return { accepts: () => false, problem, unsupported: true, ifUndefined: () => `It ${problem}.` };
+}
 
 function isFieldList(fields: unknown): boolean {
   const isName = (field: unknown): boolean => typeof field === 'string' && field !== '';

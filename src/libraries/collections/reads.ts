@@ -18,7 +18,7 @@ export function recordReads<Value>(definition: CollectionDefinition<Value>, scop
   }
 
   async function valueOf(id: string, entry: Entry | undefined): Promise<Value | undefined> {
-    return entry === undefined ? undefined : decodeRecord(definition, { id, text: entry.text() });
+    return entry === undefined ? undefined : decodeRecord(definition, { id, text: entry.text(), source: entry });
   }
 
   return {

@@ -65,7 +65,15 @@ export interface RecordOptions extends CallOptions {
   readonly ttl?: number | string;
 }
 
-export interface UpdateOptions extends RecordOptions {
+export interface RecordCondition {
+  /**
+   * Fails with `precondition_failed` unless the record has this ETag, which `etagOf` returns. `*` matches any existing
+   * record, and null only an absent one.
+   */
+  readonly ifMatch?: string | null;
+}
+
+export interface UpdateOptions extends RecordOptions, RecordCondition {
   /** What a field means that is passed as undefined. Without this option, such a field is refused. */
   readonly undefinedFields?: 'keep' | 'remove';
 }
@@ -224,7 +232,7 @@ export interface Records<Input, Value, Indexes> extends Listings<Value, Bounds<s
    * console.log((await users.get('ada'))?.age); // => 37
    * ```
    */
-  set(id: string, value: Input, options?: RecordOptions): Promise<Value>;
+  set(id: string, value: Input, options?: RecordOptions & RecordCondition): Promise<Value>;
   /**
    * Atomically replaces the given fields, or the record with the result of a function, which may run several times.
    * Everything else stays as it is stored, including the TTL and the fields that the schema does not know. A function
@@ -260,7 +268,7 @@ export interface Records<Input, Value, Indexes> extends Listings<Value, Bounds<s
   upsert(
     id: string,
     change: (value: Value | undefined) => Input | PromiseLike<Input>,
-    options?: RecordOptions,
+    options?: RecordOptions & RecordCondition,
   ): Promise<Value>;
   /**
    * Deletes a record and its index entries. Returns whether the record existed.
@@ -272,7 +280,7 @@ export interface Records<Input, Value, Indexes> extends Listings<Value, Bounds<s
    * console.log(await users.delete('ada')); // => false
    * ```
    */
-  delete(id: string, options?: CallOptions): Promise<boolean>;
+  delete(id: string, options?: CallOptions & RecordCondition): Promise<boolean>;
   /**
    * Checks all items, and then inserts them in order. Outside a transaction it is not atomic: an error's `written` has
    * the ids that were written, and `undecided` those that may have been. `timeoutMs` applies to each commit.
@@ -344,6 +352,22 @@ export interface Collection<Input, Value = Input, Indexes = unknown> extends Rec
    * ```
    */
   in(tx: Tx): Omit<Records<Input, Value, Indexes>, 'page'>;
+  /**
+   * The ETag of the record from which a read, a write or a watch has returned this very object. Pass it as `ifMatch`.
+   * The result of a write within a transaction has one once the transaction has committed.
+   *
+   * @example
+   * ```ts
+   * import type { FlotillaError } from 'flotilla';
+   *
+   * const ifMatch = users.etagOf(await users.insert('ada', { name: 'Ada', age: 36 }));
+   * await users.update('ada', { age: 37 }, { ifMatch });
+   * await users.delete('ada', { ifMatch }).catch((error: FlotillaError) => {
+   *   console.log(error.code); // => precondition_failed
+   * });
+   * ```
+   */
+  etagOf(value: Value): string;
   /**
    * Deletes all records, and returns their number. The indexes stay built. A record written meanwhile may survive.
    *

@@ -61,6 +61,6 @@ async function maybeEventOf<Value>(
   if (event.type === 'synced') return { type: 'synced', cursor };
   const id = definition.records.idOf(event.keyText);
   if (event.type !== 'put') return { type: event.type, id, cursor };
-  const item = await maybeItemOf(definition, { id, text: event.text() }, options);
+  const item = await maybeItemOf(definition, { id, text: event.text(), source: event }, options);
   return item === undefined ? undefined : { type: 'put', ...item, cursor };
 }

@@ -5,7 +5,7 @@
  */
 import type { Entry, Tx } from '../../client/connect.ts';
 import { invalidArgument } from '../../client/flotilla-error.ts';
-import { checkedId, durationMs, plainCall } from '../common/arguments.ts';
+import { checkedId, durationMs } from '../common/arguments.ts';
 import type { Encoded } from '../common/codec.ts';
 import { Deadline } from '../common/deadline.ts';
 import { refusal } from '../common/errors.ts';
@@ -16,19 +16,24 @@ import { draftGuardedChange, withFreshIndexes } from './commit-guard.ts';
 import { maybeCreate } from './create.ts';
 import { encodeRecord, withListedIndexes, type CollectionDefinition } from './definition.ts';
 import { WriteDraft } from './draft.ts';
-import { updateCall, writeCall } from './options.ts';
+import { deleteCall, setCall, updateCall, writeCall } from './options.ts';
 import type { Scope } from './scope.ts';
 import { holdRecord, inWriteTurn } from './write-turns.ts';
-import type { RecordOptions, Records, UpdateOptions } from './types.ts';
+import type { RecordCondition, RecordOptions, Records, UpdateOptions } from './types.ts';
 import { checkFunctionOptions, givenFields, withFields, type Fields } from './update-fields.ts';
 import { encodeUpdate, oldRecordOf, type OldRecord } from './updated-record.ts';
+import { checkVersion } from './versions.ts';
 
 type RecordWrites<Input, Value> = Pick<
   Records<Input, Value, unknown>,
   'insert' | 'set' | 'update' | 'upsert' | 'delete'
 >;
 
+/** Undefined sets no condition. */
+type IfMatch = RecordCondition['ifMatch'];
+
 export interface RecordPut<Value> {
+  readonly ifMatch?: IfMatch;
   readonly mode: 'insert' | 'set';
   readonly id: string;
   readonly encoding: Promise<Encoded<Value>>;
@@ -54,6 +59,7 @@ interface RecordUpdate<Value> {
   /** `change` has no effects, so it may also run early to show which keys the write will need. */
   readonly isPure: boolean;
   readonly ttlMs: number | undefined;
+  readonly ifMatch: IfMatch;
   readonly deadline: Deadline;
 }
 
@@ -61,18 +67,24 @@ export function recordWrites<Input, Value>(
   definition: CollectionDefinition<Value>,
   scope: Scope,
 ): RecordWrites<Input, Value> {
-  async function put(mode: 'insert' | 'set', id: string, input: Input, options: RecordOptions): Promise<Value> {
-    const deadline = new Deadline(writeCall(options));
+  async function put(
+    mode: 'insert' | 'set',
+    id: string,
+    input: Input,
+    options: RecordOptions & RecordCondition,
+  ): Promise<Value> {
+    const deadline = new Deadline((mode === 'set' ? setCall : writeCall)(options));
+    const { ifMatch } = options;
     const encoding = encodeRecord(definition, checkedId(id), input);
     // The transaction may refuse its options before it awaits this.
     encoding.catch(() => undefined);
     const ttlMs = durationMs(options.ttl);
     if (mode === 'insert' && !scope.isTransaction) {
       const { value, text } = await deadline.wait(encoding);
-      if (await maybeCreate(definition, [{ id, text, ttlMs }], deadline)) return value;
+      if (await maybeCreate(definition, [{ id, text, ttlMs, result: value }], deadline)) return value;
     }
     return scope.transact(
-      (tx) => writeRecord(tx, recordPut(definition, { mode, id, encoding, ttlMs }), deadline),
+      (tx) => writeRecord(tx, recordPut(definition, { mode, id, encoding, ttlMs, ifMatch }), deadline),
       deadline.call,
     );
   }
@@ -87,20 +99,36 @@ export function recordWrites<Input, Value>(
       const change =
         fields === undefined ? (given as (old: Value) => unknown) : (old: Value) => withFields(old, fields, options);
       const isPure = fields !== undefined && scope.isTransaction;
-      const update = { id: checkedId(id), change, fields, isPure, ttlMs: durationMs(options.ttl), deadline };
+      const update = {
+        id: checkedId(id),
+        change,
+        fields,
+        isPure,
+        ttlMs: durationMs(options.ttl),
+        ifMatch: options.ifMatch,
+        deadline,
+      };
       return scope.transact((tx) => updateRecord(definition, tx, update), deadline.call);
     },
     async upsert(id, change, options = {}) {
       if (typeof change !== 'function') throw invalidArgument('Pass a function, as in upsert(id, (old) => value).');
-      const deadline = new Deadline(writeCall(options));
+      const deadline = new Deadline(setCall(options));
       const create = (): unknown => change(undefined);
-      const update = { id: checkedId(id), change, create, isPure: false, ttlMs: durationMs(options.ttl), deadline };
+      const update = {
+        id: checkedId(id),
+        change,
+        create,
+        isPure: false,
+        ttlMs: durationMs(options.ttl),
+        ifMatch: options.ifMatch,
+        deadline,
+      };
       return (await scope.transact((tx) => updateRecord(definition, tx, update), deadline.call)) as Value;
     },
     async delete(id, options = {}) {
-      const deadline = new Deadline(plainCall(options));
-      checkedId(id);
-      return scope.transact((tx) => writeRecord(tx, recordDelete(definition, id), deadline), deadline.call);
+      const deadline = new Deadline(deleteCall(options));
+      const write = recordDelete(definition, id, options.ifMatch);
+      return scope.transact((tx) => writeRecord(tx, write, deadline), deadline.call);
     },
   };
 }
@@ -117,7 +145,7 @@ export function writeRecords<Result>(
     const draft = new WriteDraft(tx);
     const results: Result[] = [];
     for (const { write } of writes) results.push(await deadline.wait(write(draft)));
-    draft.apply();
+    await draft.apply();
     return results;
   });
 }
@@ -128,7 +156,7 @@ export async function writeRecord<Result>(tx: Tx, write: RecordWrite<Result>, de
 }
 
 export function recordPut<Value>(definition: CollectionDefinition<Value>, put: RecordPut<Value>): RecordWrite<Value> {
-  const { mode, id, encoding, ttlMs } = put;
+  const { mode, id, encoding, ttlMs, ifMatch } = put;
   const key = definition.records.keyOf(id);
   return {
     key,
@@ -143,23 +171,26 @@ export function recordPut<Value>(definition: CollectionDefinition<Value>, put: R
     async write(draft) {
       const { value, text } = await encoding;
       const stored = await draft.get(key);
+      checkVersion(key, stored, ifMatch);
       if (mode === 'insert' && stored !== undefined) {
         throw refusal('duplicate', `${definition.name} already has a record "${id}".`, { key });
       }
       await draftGuardedChange(definition, draft, { id, stored, text, ttlMs });
+      draft.addResult(key, { value, text });
       return value;
     },
   };
 }
 
 /** Its result is whether the record existed. */
-export function recordDelete(definition: CollectionDefinition, id: string): RecordWrite<boolean> {
+export function recordDelete(definition: CollectionDefinition, id: string, ifMatch?: IfMatch): RecordWrite<boolean> {
   const key = definition.records.keyOf(id);
   return {
     key,
     read: async (tx) => readAhead(definition, tx, { id, stored: await withFreshIndexes(definition, tx.get(key)) }),
     async write(draft) {
       const stored = await draft.get(key);
+      checkVersion(key, stored, ifMatch);
       if (stored === undefined) return false;
       await draftGuardedChange(definition, draft, { id, stored });
       return true;
@@ -171,11 +202,11 @@ export function recordDelete(definition: CollectionDefinition, id: string): Reco
 async function updateRecord<Value>(
   definition: CollectionDefinition<Value>,
   tx: Tx,
-  { id, change, fields, create, isPure, ttlMs, deadline }: RecordUpdate<Value>,
+  { id, change, fields, create, isPure, ttlMs, ifMatch, deadline }: RecordUpdate<Value>,
 ): Promise<Value | undefined> {
   const key = definition.records.keyOf(id);
   const oldOf = (stored: Entry): Promise<OldRecord<Value>> =>
-    deadline.wait(oldRecordOf(definition, { id, text: stored.text() }));
+    deadline.wait(oldRecordOf(definition, { id, text: stored.text(), source: stored }));
 
   async function write(stored: Entry | undefined, old: OldRecord<Value> | undefined, input: unknown): Promise<Value> {
     const encoding =
@@ -184,7 +215,8 @@ async function updateRecord<Value>(
     const draft = new WriteDraft(tx);
     const newTtlMs = stored === undefined ? ttlMs : (ttlMs ?? 'keep');
     await deadline.wait(draftGuardedChange(definition, draft, { id, stored, text, ttlMs: newTtlMs }));
-    draft.apply();
+    draft.addResult(key, { value, text });
+    await draft.apply();
     return value;
   }
 
@@ -198,6 +230,7 @@ async function updateRecord<Value>(
   // The result is wrapped, so that the turn ends without waiting for an asynchronous function.
   const { result } = await inWriteTurn(turn, async (): Promise<{ result?: Value | Promise<Value> }> => {
     const stored = await deadline.wait(tx.get(key));
+    checkVersion(key, stored, ifMatch);
     if (stored === undefined && create === undefined) return {};
     const old = stored === undefined ? undefined : await oldOf(stored);
     const input = old === undefined ? create?.() : change(old.value);
