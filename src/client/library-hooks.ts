@@ -4,7 +4,6 @@
  * let a call finish while the store closes. They are found by registered
  * symbols, because the store may come from another copy of the client. An application's test double has none.
  */
-import type { Tx } from './options.ts';
 
 export const libraryHooks = Symbol.for('flotilla.libraryHooks');
 
@@ -63,13 +62,14 @@ export interface StoreHooks extends KeyHome {
   readonly beginCall: (kind?: 'write') => () => void;
 }
 
-export type TxReader = Pick<Tx, 'get' | 'getMany' | 'scan'>;
-
 export interface TxHooks extends KeyHome {
   /** Makes the commit wait for a call. The transaction fails with the call's error if the application ignores it. */
   readonly include: <Result>(call: Promise<Result>) => Promise<Result>;
-  /** Runs a call that only reads, through the given reader. Like a read of `tx`, it counts once something awaits it. */
-  readonly read: <Result>(call: (reader: TxReader) => Promise<Result>) => Promise<Result>;
+  /**
+   * Runs a call that only reads, through a reader with the methods `get`, `getMany` and `scan` of `tx`. Like a read of
+   * `tx`, the call counts only once something awaits it.
+   */
+  readonly read: <Result>(call: (reader: object) => Promise<Result>) => Promise<Result>;
   /** Runs a synchronous function, and takes back its writes if it throws. */
   readonly allOrNothing: (write: () => void) => void;
   /** Adds a guard to the commit of this run of the transaction's function. */

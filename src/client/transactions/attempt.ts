@@ -15,7 +15,7 @@ import type { KeySpace } from '../keys/key-space.ts';
 import { checkedPageSize, fetchPage, type FetchedPage, type Listing, type PageRequest } from '../keys/scan.ts';
 import { jsonText } from '../keys/json-text.ts';
 import { contentOf, withJson } from '../keys/values.ts';
-import { libraryHooks, type CommitGuard, type TxHooks, type TxReader } from '../library-hooks.ts';
+import { libraryHooks, type CommitGuard, type TxHooks } from '../library-hooks.ts';
 import type {
   Entry,
   Key,
@@ -208,7 +208,7 @@ export class TransactionAttempt implements Tx {
   }
 
   /** Its reads are not counted as in flight, because `#observed` counts the whole call that makes them. */
-  #readerOf(reads: CallReads): TxReader {
+  #readerOf(reads: CallReads): Pick<Tx, 'get' | 'getMany' | 'scan'> {
     return {
       get: async (key) => (await this.#getMany([key], reads))[0],
       getMany: (keys) => this.#getMany(keys, reads),

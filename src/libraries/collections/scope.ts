@@ -2,8 +2,8 @@
 import type { CallOptions, ScanEntry, Snapshot, Store, Tx } from '../../client/connect.ts';
 import { Deadline } from '../common/deadline.ts';
 import { latest } from '../common/latest.ts';
-import { abandonable, hooksOf } from '../common/transactions.ts';
-import { ownFunction, type TxReader } from '../../client/library-hooks.ts';
+import { abandonable, hooksOf, type TxReader } from '../common/transactions.ts';
+import { ownFunction } from '../../client/library-hooks.ts';
 import type { TxScanOptions } from '../../client/options.ts';
 
 /** A transaction, or a store or snapshot with the options of one call. */
@@ -24,7 +24,7 @@ export function storeScope(store: Store, name: string): Scope {
   return {
     isTransaction: false,
     reader(call, atomic = false) {
-      hooks?.noteRead?.(`A read of ${name}`, `${name}.in(tx)`);
+      hooks?.noteRead(`A read of ${name}`, `${name}.in(tx)`);
       return {
         get: (key) => store.get(key, call),
         getMany: (keys) => store.getMany(keys, atomic ? call : { ...call, atomic }),

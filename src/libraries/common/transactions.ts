@@ -1,11 +1,13 @@
 /** Keeps a write of a collection or queue from silently missing the transaction that it was meant for. */
 import type { Store, Tx } from '../../client/connect.ts';
 import { invalidArgument } from '../../client/flotilla-error.ts';
-import { libraryHooks, type StoreHooks, type TxHooks, type TxReader } from '../../client/library-hooks.ts';
+import { libraryHooks, type StoreHooks, type TxHooks } from '../../client/library-hooks.ts';
 import { checkTx } from './arguments.ts';
 
 /** Wraps every method of an object of writes. The methods must be async functions. */
 export type WriteGuard = <Writes extends object>(writes: Writes) => Writes;
+
+export type TxReader = Pick<Tx, 'get' | 'getMany' | 'scan'>;
 
 type AsyncCall = (...words: unknown[]) => Promise<unknown>;
 
@@ -50,12 +52,11 @@ export function insideTransaction(store: Store, name: string, tx: Tx): WriteGuar
  */
 export function readsInside<Calls extends object>(tx: Tx, callsOn: (reader: TxReader) => Calls): Calls {
   const hooks = Reflect.get(tx, libraryHooks) as TxHooks | undefined;
-  // A transaction of an older client lacks this hook.
-  if (hooks?.read === undefined) return callsOn(tx);
+  if (hooks === undefined) return callsOn(tx);
   return guardWith((method, direct) =>
     method === 'list'
       ? direct
-      : (...words) => hooks.read((reader) => (Reflect.get(callsOn(reader), method) as AsyncCall)(...words)),
+      : (...words) => hooks.read((reader) => (Reflect.get(callsOn(reader as TxReader), method) as AsyncCall)(...words)),
   )(callsOn(tx));
 }
 

@@ -5,7 +5,7 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { collection } from '../../../src/libraries/collections/collection.ts';
 import type { Store } from '../../../src/client/connect.ts';
-import { all } from '../../client/support/intercepted.ts';
+import { all, gate } from '../../client/support/intercepted.ts';
 import { useTemporaryStore } from '../../client/support/temporary-store.ts';
 
 const schema = z.object({ email: z.string(), team: z.string() });
@@ -49,11 +49,11 @@ describe('a collection', () => {
     'serves %s to the other callers of a loader that a transaction has started, and fails only that',
     async (_, read) => {
       const loader = new DataLoader((keys: readonly number[]) => Promise.all(keys.map(() => read(users))));
-      const started = Promise.withResolvers<void>();
-      const other = started.promise.then(() => loader.load(1));
+      const started = gate();
+      const other = started.opened.then(() => loader.load(1));
       const transaction = store.transaction(async (tx) => {
         const loading = loader.load(1);
-        started.resolve();
+        started.open();
         await loading;
         tx.set('loaded', '');
       });
