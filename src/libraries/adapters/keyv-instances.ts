@@ -1,103 +1,88 @@
 /**
- * Follows the Keyv instances that use one adapter, and tells which namespace a call is for.
+ * Follows the Keyv instances that use one adapter, to learn their version and namespace.
  *
- * Each Keyv 5 assigns its namespace to the adapter, and so overwrites that of the others. Its keys start with
- * `namespace:` and it binds its own `iterator`, so those calls still identify it. Its `clear` does not, and is refused.
+ * No call of Keyv says which instance made it, so an adapter serves one namespace. A Keyv with another is refused in its
+ * constructor, because Keyv 5 hides the errors of later calls. The constructors show themselves by these steps:
+ *
+ * - Keyv 5 assigns `namespace`, and then reads `opts`.
+ * - Keyv 6 reads `capabilities`, and listens for errors. It then assigns `namespace`, or reads it if it has none.
  */
 import { invalidArgument, type FlotillaError } from '../../client/flotilla-error.ts';
-import { keyv5Layout, Keyv6Layout, type Layout, type KeyvKey } from './keyv-layouts.ts';
-import { warn } from './outage.ts';
 
-export interface Keyv5Instance {
-  namespace: string | undefined;
-}
+/** `bridged` is a Keyv 6 whose adapter already had a namespace from the application. It adds its own to each key. */
+type KeyvKind = 'keyv5' | 'keyv6' | 'bridged';
 
-/** Methods throw a FlotillaError (`invalid_argument`). */
+/** Methods throw a FlotillaError (`invalid_argument`), and the earlier instances then keep working. */
 export class KeyvInstances {
-  readonly #keyv5: Keyv5Instance[] = [];
-  #keyv6: Keyv6Layout | undefined;
-  /** The last assignment, until it is known whether a new Keyv 5 has made it. */
-  #assigned: Keyv5Instance | undefined;
-  /** The instances of Keyv 5 have different namespaces. */
-  #isShared = false;
-  #hasWarned = false;
+  #kind: KeyvKind | undefined;
+  #count = 0;
+  #namespace: string | undefined;
+  /** What the last assignment replaced, until it is known whether a new Keyv 5 has made it. */
+  #replaced: { readonly namespace: string | undefined } | undefined;
+  #keyv6Step: 'hasReadCapabilities' | 'isListening' | undefined;
 
-  get isKeyv5(): boolean {
-    return this.#keyv6 === undefined;
+  get isKeyv6(): boolean {
+    return this.#kind === 'keyv6';
   }
 
-  get layout(): Layout {
-    return this.#keyv6 ?? keyv5Layout;
-  }
-
-  /** Undefined if there are several, because the iterator of Keyv 5 drops the keys that do not contain it. */
   get namespace(): string | undefined {
-    return this.#isShared || !this.isKeyv5 ? undefined : (this.#assigned ?? this.newest)?.namespace;
+    return this.#namespace;
   }
 
-  get newest(): Keyv5Instance | undefined {
-    return this.#keyv5.at(-1);
+  onNamespaceRead(): void {
+    this.#maybeAddKeyv6(undefined);
   }
 
-  /** A new Keyv 5 assigns its namespace once, and then causes `addKeyv5`. One that changes it assigns it twice. */
-  assign(namespace: string | undefined): void {
-    const { newest } = this;
-    const isRepeated = this.#assigned !== undefined && this.#assigned.namespace === namespace;
-    this.#assigned = { namespace };
-    if (newest === undefined || !isRepeated) return;
-    this.#assigned = undefined;
-    if (this.#keyv5.length === 1) newest.namespace = namespace;
-    else if (this.#isShared || newest.namespace !== namespace) throw refusal('cannot tell which changes its namespace');
+  onNamespaceAssigned(namespace: string | undefined): void {
+    if (this.#maybeAddKeyv6(namespace)) return;
+    const isSame = namespace === this.#namespace;
+    if (this.#count > 1 && !isSame) throw refusal('namespace');
+    // A Keyv 5 that changes its namespace assigns it twice.
+    const isRepeated = isSame && this.#count > 0 && this.#replaced !== undefined;
+    this.#replaced = isRepeated ? undefined : { namespace: this.#namespace };
+    this.#namespace = namespace;
   }
 
-  /** Does nothing unless a namespace has just been assigned. */
-  addKeyv5(): void {
-    const assigned = this.#assigned;
-    this.#assigned = undefined;
-    if (assigned === undefined) return;
-    if (this.#keyv6 !== undefined) throw refusal('cannot tell the calls of Keyv 5 from those of Keyv 6');
-    this.#isShared ||= this.newest !== undefined && this.newest.namespace !== assigned.namespace;
-    this.#keyv5.push(assigned);
+  onOptsRead(): void {
+    const replaced = this.#replaced;
+    this.#replaced = undefined;
+    if (replaced === undefined) return;
+    const assigned = this.#namespace;
+    this.#namespace = replaced.namespace;
+    this.#add('keyv5', assigned);
   }
 
-  /** An adapter whose namespace the application has assigned keeps the layout of Keyv 5. */
-  addKeyv6(): void {
-    if (this.#keyv5.length > 0) throw refusal('cannot tell the calls of Keyv 5 from those of Keyv 6');
-    if (this.#keyv6 !== undefined) this.#keyv6.bareKeys.share();
-    else if (this.#assigned === undefined) this.#keyv6 = new Keyv6Layout();
+  onCapabilitiesRead(): void {
+    if (this.#kind === 'keyv5') throw refusal('version');
+    if (this.#kind === undefined && this.#namespace !== undefined) this.#add('bridged', this.#namespace);
+    this.#kind ??= 'keyv6';
+    this.#replaced = undefined;
+    if (this.isKeyv6) this.#keyv6Step = 'hasReadCapabilities';
   }
 
-  /** A key is stored where an adapter that is not shared would look for it. */
-  placeOf(key: string): KeyvKey {
-    if (!this.#isShared) return this.layout.placeOf(key, this.namespace);
-    for (let end = key.lastIndexOf(':'); end > 0; end = key.lastIndexOf(':', end - 1)) {
-      const namespace = key.slice(0, end);
-      if (this.#keyv5.some((keyv) => keyv.namespace === namespace)) return keyv5Layout.placeOf(key, namespace);
-    }
-    const error = refusal('cannot tell whose key this is, because it does not start with a namespace');
-    // Keyv 5 hides the error by default. Every call of such a Keyv fails, so one warning stands for all.
-    if (!this.#hasWarned) warn(error);
-    this.#hasWarned = true;
-    throw error;
+  onErrorListener(): void {
+    if (this.#keyv6Step !== undefined) this.#keyv6Step = 'isListening';
   }
 
-  /** The namespace to list for `keyv`, if it passes none. */
-  namespaceOf(keyv: Keyv5Instance | undefined): string | undefined {
-    return this.#isShared ? keyv?.namespace : this.namespace;
+  #maybeAddKeyv6(namespace: string | undefined): boolean {
+    const isConstructing = this.#keyv6Step === 'isListening';
+    this.#keyv6Step = undefined;
+    if (isConstructing) this.#add('keyv6', namespace);
+    return isConstructing;
   }
 
-  /** By default, Keyv 5 catches the error and resolves, so each refusal is also a warning. */
-  checkClear(): void {
-    if (!this.#isShared) return;
-    const error = refusal('cannot tell which namespace to clear, and has cleared nothing');
-    warn(error);
-    throw error;
+  #add(kind: KeyvKind, namespace: string | undefined): void {
+    if ((this.#kind ?? kind) !== kind) throw refusal('version');
+    if (this.#count > 0 && namespace !== this.#namespace) throw refusal('namespace');
+    this.#kind = kind;
+    this.#count += 1;
+    this.#namespace = namespace;
   }
 }
 
-function refusal(problem: string): FlotillaError {
+function refusal(difference: 'namespace' | 'version'): FlotillaError {
   return invalidArgument(
-    `Several Keyv instances share this adapter, so it ${problem}. Give each its own KeyvFlotilla. ` +
-      'Those can share one store from connect or open.',
+    `A Keyv with another ${difference} uses this adapter, which could not tell their calls apart. Give each Keyv its ` +
+      'own KeyvFlotilla. Those can share one store from connect or open.',
   );
 }

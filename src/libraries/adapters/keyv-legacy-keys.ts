@@ -1,5 +1,5 @@
 /**
- * The keys that version 0.2 stored for Keyv 6: `keyv//KEY`, with the key as Keyv passed it. Such a key takes precedence,
+ * The keys that version 0.2 stored for Keyv 6: `keyv//NAMESPACE::KEY` or `keyv//KEY`. Such a key takes precedence,
  * and is overwritten in its place until it is deleted or expires. That costs each call a read, so the adapter checks once
  * whether there are any, and otherwise stops reading them. The check writes nothing, so a read-only token can make it, and
  * a crash leaves nothing behind.
@@ -12,7 +12,7 @@
  * far enough apart for such a `set` to end. To be missed, the last key would have to vanish during a `set` both times.
  */
 import { performance } from 'node:perf_hooks';
-import { FlotillaError } from '../../client/flotilla-error.ts';
+import { hasCode } from '../../client/flotilla-error.ts';
 import { latest } from '../common/latest.ts';
 import type { KeyvRecords } from './keyv-records.ts';
 import { isOutage } from './outage.ts';
@@ -21,20 +21,28 @@ export const legacyPrefix = 'keyv//';
 /** Twice what the three requests of a `set` can take with the default timeout. */
 const scanIntervalMs = 30_000;
 
+/** The legacy keys of one namespace. */
 export class LegacyKeys {
-  /** No legacy key that starts with this is read. Empty also if a read was forbidden: the grant for them is optional. */
-  #skippedStart: string | undefined;
-  /** The first scan found no legacy key that starts with this. */
-  #emptyStart: string | undefined;
+  readonly #records: KeyvRecords;
+  readonly #prefix: string;
+  /** Also set if a read was forbidden, because the grant for them is optional. */
+  #areSkipped = false;
+  #wasEmpty = false;
   #nextScanAtMs = 0;
 
-  /** Returns the texts of the keys, or none. `start` is the namespace of the call with its separator, or empty. */
-  async read(records: KeyvRecords, keys: readonly string[], start: string): Promise<(string | undefined)[]> {
-    if (keys.every((key) => this.#isSkipped(key))) return [];
+  /** `start` is the namespace with its separator, or empty. */
+  constructor(records: KeyvRecords, start: string) {
+    this.#records = records;
+    this.#prefix = legacyPrefix + start;
+  }
+
+  /** Returns the texts of the keys, or none. */
+  async read(keys: readonly string[]): Promise<(string | undefined)[]> {
+    if (this.#areSkipped) return [];
     try {
-      const texts = await records.getMany(keys.map((key) => legacyPrefix + key));
+      const texts = await this.#records.getMany(keys.map((key) => this.#prefix + key));
       // A scan needs every partition, so no call waits for it.
-      if (performance.now() >= this.#nextScanAtMs) void this.#check(records, start);
+      if (performance.now() >= this.#nextScanAtMs) void this.#check();
       return texts;
     } catch (error) {
       this.#allowForbidden(error);
@@ -42,49 +50,30 @@ export class LegacyKeys {
     }
   }
 
-  /** Yields the keys that begin with `start`, without it. */
-  async *list(records: KeyvRecords, start: string): AsyncGenerator<[rest: string, text: string]> {
-    if (this.#isSkipped(start)) return;
+  async *list(): AsyncGenerator<[key: string, text: string]> {
+    if (this.#areSkipped) return;
     try {
-      yield* records.list(legacyPrefix + start, latest);
+      yield* this.#records.list(this.#prefix, latest);
     } catch (error) {
       this.#allowForbidden(error);
     }
   }
 
-  #isSkipped(key: string): boolean {
-    return this.#skippedStart !== undefined && key.startsWith(this.#skippedStart);
-  }
-
-  /** Takes the next step of the check. It tries all legacy keys first, because an adapter may serve many namespaces. */
-  async #check(records: KeyvRecords, start: string): Promise<void> {
+  /** Takes the next step of the check. A range whose scan is refused is not empty, because the token may read a part. */
+  async #check(): Promise<void> {
     this.#nextScanAtMs = Infinity;
     try {
-      if (this.#emptyStart === undefined) {
-        this.#emptyStart = await firstEmpty(records, new Set(['', start]));
-        if (this.#emptyStart !== undefined) this.#nextScanAtMs = performance.now() + scanIntervalMs;
-      } else {
-        this.#skippedStart ??= await firstEmpty(records, [this.#emptyStart]);
-      }
-    } catch {
-      this.#nextScanAtMs = performance.now() + scanIntervalMs;
+      if (await this.#records.hasPrefix(this.#prefix)) return;
+      this.#areSkipped ||= this.#wasEmpty;
+      this.#wasEmpty = true;
+    } catch (error) {
+      if (!isOutage(error)) return;
     }
+    this.#nextScanAtMs = performance.now() + scanIntervalMs;
   }
 
   #allowForbidden(error: unknown): void {
-    if (!(error instanceof FlotillaError) || error.code !== 'forbidden') throw error;
-    this.#skippedStart = '';
+    if (!hasCode(error, 'forbidden')) throw error;
+    this.#areSkipped = true;
   }
-}
-
-/** Rejects only in an outage. A range whose scan is refused is not empty, because the token may read a part of it. */
-async function firstEmpty(records: KeyvRecords, starts: Iterable<string>): Promise<string | undefined> {
-  for (const start of starts) {
-    try {
-      if (!(await records.hasPrefix(legacyPrefix + start))) return start;
-    } catch (error) {
-      if (isOutage(error)) throw error;
-    }
-  }
-  return undefined;
 }

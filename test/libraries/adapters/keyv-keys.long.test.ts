@@ -1,6 +1,6 @@
 /** Keyv instances that share an adapter, and keys that the cluster does not accept as they are. */
 import type Keyv from 'keyv';
-import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { KeyvFlotilla } from '../../../src/libraries/adapters/keyv.ts';
 import { connect, type Store } from '../../../src/client/connect.ts';
 import { startCluster } from '../../start-cluster.ts';
@@ -21,44 +21,6 @@ async function entriesOf(keyv: Keyv): Promise<Map<string, unknown>> {
 }
 
 describe('a shared adapter', () => {
-  let warnings: unknown[];
-  beforeEach(() => {
-    const warned = vi.spyOn(process, 'emitWarning').mockReturnValue();
-    warnings = warned.mock.calls;
-    return () => warned.mockRestore();
-  });
-
-  it.each(['keyv-5.0', 'keyv'])('keeps the namespaces of %s apart, and refuses to clear one', async (name) => {
-    const adapter = new KeyvFlotilla(store);
-    const [cache, sessions] = [keyvOn(name, adapter, 'cache'), keyvOn(name, adapter, 'sessions')];
-    await Promise.all([cache.set('k', 1), sessions.set('k', 2)]);
-    for (const keyv of [cache, sessions]) await expect(keyv.clear()).rejects.toThrow('its own KeyvFlotilla');
-    expect([await entriesOf(cache), await entriesOf(sessions)]).toEqual([new Map([['k', 1]]), new Map([['k', 2]])]);
-    expect(warnings).toHaveLength(2);
-    await keyvOn(name, new KeyvFlotilla(store), 'cache').clear();
-    expect([await cache.get('k'), await sessions.get('k')]).toEqual([undefined, 2]);
-  });
-
-  it('reports every refused clear, although Keyv resolves it by default', async () => {
-    const adapter = new KeyvFlotilla(store);
-    const cache = new (loadKeyv('keyv'))(adapter, { namespace: 'cache' });
-    keyvOn('keyv', adapter, 'sessions');
-    const errors: unknown[] = [];
-    cache.on('error', (error) => errors.push(error));
-    await cache.set('k', 1);
-    await cache.clear();
-    await cache.clear();
-    expect([await cache.get('k'), errors.length, warnings.length]).toEqual([1, 2, 2]);
-  });
-
-  it('refuses a key that does not name its namespace', async () => {
-    const adapter = new KeyvFlotilla(store);
-    const [cache] = [keyvOn('keyv', adapter, 'cache'), keyvOn('keyv', adapter, 'sessions')];
-    cache.useKeyPrefix = false;
-    await expect(cache.set('k', 1)).rejects.toThrow('its own KeyvFlotilla');
-    expect(await store.count('keyv/')).toBe(0);
-  });
-
   it.each([
     ['keyv', 'keyv-6'],
     ['keyv-6', 'keyv'],
@@ -72,22 +34,25 @@ describe('a shared adapter', () => {
     expect(await store.count('keyv/')).toBe(0);
   });
 
-  it('clears a namespace that all instances have, which none may then change', async () => {
-    const adapter = new KeyvFlotilla(store);
-    const [one, other] = [keyvOn('keyv', adapter, 'cache'), keyvOn('keyv', adapter, 'cache')];
-    await one.set('k', 1);
-    await other.clear();
-    expect(await one.get('k')).toBeUndefined();
-    expect(() => (other.namespace = 'sessions')).toThrow('its own KeyvFlotilla');
-  });
+  it.each(['keyv', 'keyv-6'])(
+    'of %s clears a namespace that all instances have, which none may change',
+    async (name) => {
+      const adapter = new KeyvFlotilla(store);
+      const [one, other] = [keyvOn(name, adapter, 'cache'), keyvOn(name, adapter, 'cache')];
+      await one.set('k', 1);
+      await other.clear();
+      expect(await one.get('k')).toBeUndefined();
+      expect(() => (other.namespace = 'sessions')).toThrow('its own KeyvFlotilla');
+    },
+  );
 });
 
 describe('an adapter of one Keyv', () => {
-  it('follows a change of its namespace', async () => {
-    const keyv = keyvOn('keyv', new KeyvFlotilla(store), 'before');
+  it.each(['keyv', 'keyv-6'])('follows a change of the namespace of %s', async (name) => {
+    const keyv = keyvOn(name, new KeyvFlotilla(store), 'before');
     await keyv.set('k', 1);
     keyv.namespace = 'after';
-    expect((keyv.store as KeyvFlotilla).opts).toBeDefined();
+    if (name === 'keyv') expect((keyv.store as KeyvFlotilla).opts).toBeDefined();
     await keyv.set('k', 2);
     expect(await entriesOf(keyv)).toEqual(new Map([['k', 2]]));
     await keyv.clear();

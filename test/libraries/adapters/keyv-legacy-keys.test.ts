@@ -53,13 +53,6 @@ describe('a call costs one request, as with Keyv 5,', () => {
     expect(await costsOf(new (loadKeyv('keyv'))(new KeyvFlotilla(simulated.client)))).toEqual([1, 1, 1]);
   });
 
-  it('in every namespace of a shared adapter', async () => {
-    const adapter = new KeyvFlotilla(simulated.client);
-    const [one, other] = ['one', 'other'].map((namespace) => new (loadKeyv('keyv-6'))(adapter, { namespace }));
-    await callAfter(one!, 0, 30_000);
-    expect(await costsOf(other!)).toEqual([1, 1, 1]);
-  });
-
   it('beside the keys of a Keyv 5 without a namespace, which stay where they are', async () => {
     const five = new (loadKeyv('keyv'))(new KeyvFlotilla(simulated.client), { namespace: '' });
     await five.set('k', 'five');
@@ -115,12 +108,12 @@ describe('a legacy key stays in use', () => {
     expect([await keyv.delete('old'), await newKeyv().get('old')]).toEqual([true, undefined]);
   });
 
-  it('if only another namespace of its adapter has none', async () => {
+  it('if its adapter has found none in an earlier namespace', async () => {
     await storeLegacy('n::old');
-    const adapter = new KeyvFlotilla(simulated.client);
-    const [fresh, old] = ['fresh', 'n'].map((namespace) => new (loadKeyv('keyv-6'))(adapter, { namespace }));
-    await callAfter(fresh!, 0, 30_000);
-    expect([await old!.get('old'), (await old!.iterator!(undefined).next()).value]).toEqual([
+    const keyv = newKeyv({ namespace: 'fresh' });
+    await callAfter(keyv, 0, 30_000);
+    keyv.namespace = 'n';
+    expect([await keyv.get('old'), (await keyv.iterator!(undefined).next()).value]).toEqual([
       'legacy',
       ['old', 'legacy'],
     ]);

@@ -43,7 +43,13 @@ afterAll(async () => {
 describe('@keyv/test-suite', () => {
   beforeEach((context) => context.expect.hasAssertions());
   describe('core', () => keyvTestSuite(vitest, Keyv, newStore));
-  describe('iterator', () => keyvIteratorTests(vitest, Keyv, newStore));
+  // One test passes the same adapter to two namespaces. That is refused, because `clear` could not tell them apart.
+  class KeyvWithOwnAdapter extends Keyv {
+    constructor(options: object) {
+      super({ ...options, store: newStore() });
+    }
+  }
+  describe('iterator', () => keyvIteratorTests(vitest, KeyvWithOwnAdapter as typeof Keyv, newStore));
 
   it('has run all its tests', ({ task, expect }) => {
     const tests = task.suite!.tasks.flatMap((group) => (group.type === 'suite' ? group.tasks : []));
@@ -92,11 +98,8 @@ describe('Keyv 5 and 6', () => {
     }
   });
 
-  it.each(['own', 'shared'])('Keyv 6 clears only its namespace, with its %s store', async (kind) => {
-    const shared = newStore();
-    const all = [{}, { namespace: 'six' }, { namespace: 'six2' }].map(
-      (options) => new Keyv6(kind === 'own' ? newStore() : shared, options),
-    );
+  it('Keyv 6 clears only its namespace', async () => {
+    const all = [{}, { namespace: 'six' }, { namespace: 'six2' }].map((options) => new Keyv6(newStore(), options));
     await Promise.all(all.map((keyv, index) => keyv.set('k', index)));
     for (const [index, keyv] of all.entries()) {
       expect(await entriesOf(keyv)).toEqual([['k', index]]);
@@ -129,22 +132,6 @@ describe('Keyv 5 and 6', () => {
       await expect.poll(() => client.count('keyv/')).toBe(5);
       await other.clear();
       expect([await writer.get('before::1'), await client.count('keyv/')]).toEqual([undefined, 0]);
-    });
-
-    it('but claims none in a shared store, where they may be those of a namespace', async () => {
-      const shared = newStore();
-      const [keyv, namespaced] = [new Keyv6(shared), new Keyv6(shared, { namespace: 'six' })];
-      await Promise.all([keyv.set('k', 1), namespaced.set('k', 'kept')]);
-      await keyv.clear();
-      expect(await namespaced.get('k')).toBe('kept');
-    });
-
-    it('nor those that a namespace wrote before the store was shared', async () => {
-      const shared = newStore();
-      const namespaced = new Keyv6(shared, { namespace: 'six' });
-      await namespaced.set('k', 'kept');
-      await new Keyv6(shared).clear();
-      expect(await namespaced.get('k')).toBe('kept');
     });
 
     it('and so has the namespace "keyv", which shares its other keys', async () => {

@@ -111,7 +111,8 @@ export class SimulatedStore {
     return { succeeded, results };
   }
 
-  async *#scan(range: string | { prefix: string }, { metadata = false } = {}) {
+  async *#scan(range: string | { prefix: string; metadata?: boolean }, options = {}) {
+    const { metadata = false } = { ...options, ...(typeof range === 'object' && range) };
     await this.before('scan');
     yield* this.keys(typeof range === 'string' ? range : range.prefix).map((key) => {
       const { contentType, ...entry } = this.#get(key)!;
