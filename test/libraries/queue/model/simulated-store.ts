@@ -51,14 +51,16 @@ export class SimulatedStore {
       getMany: (keys: string[]) => this.#request(() => keys.map((key) => this.rows.get(key))),
       count: (range: Listing) => this.#request(() => select(this.rows, range).length),
       page,
-      async *scan(prefix: string) {
-        yield* (await page({ prefix })).entries;
+      async *scan(range: Listing) {
+        yield* (await page(range)).entries;
       },
       setJson: (key: string, value: unknown) =>
         this.#request(() => this.#apply(new Map([[key, JSON.stringify(value)]]))),
       txn: (transaction: PlainTransaction) => this.#request(() => this.#txn(transaction, onCommit)),
       transaction: (run: (tx: object) => unknown) => this.#transaction(run, onCommit),
       outsideTransaction: (start: () => unknown) => start(),
+      // The worker scans after the first bookmark, so the watch need not replay what precedes that.
+      watchCursor: () => this.#request(() => 'cursor'),
       watch: (prefix: string, { signal }: { signal: AbortSignal }) => this.#watch(prefix, signal),
       lease: () => this.#request(() => this.#lease()),
     };
