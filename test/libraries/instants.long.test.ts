@@ -257,6 +257,20 @@ it('lists the sessions of one instant, also those whose cookies have no deadline
   expect(await promisify(listing.all.bind(listing))()).toEqual({ a: session, b: session });
 });
 
+it.each(['all', 'length'] as const)('starts the %s of sessions again if its snapshot is lost', async (method) => {
+  const session = { cookie: { originalMaxAge: null } };
+  const ids = range(300).map(named);
+  let scans = 0;
+  async function* scan(send: () => AsyncIterable<unknown>) {
+    yield* send();
+    if ((scans += 1) === 1) throw failure('snapshot_expired');
+  }
+  const sessions = new FlotillaSessionStore(intercepted(store, { scan }));
+  await Promise.all(ids.map((id) => promisify(sessions.set.bind(sessions))(id, session)));
+  if (method === 'length') expect(await promisify(sessions.length.bind(sessions))()).toBe(ids.length);
+  else expect(Object.keys((await promisify(sessions.all.bind(sessions))())!).toSorted()).toEqual(ids);
+});
+
 describe('background work looks for no instant, and so never pauses the writes of the cluster', () => {
   const counters = () => Promise.all(['flotilla_read_instants_total', 'flotilla_read_cuts_total'].map(metric));
   beforeEach(async () => {

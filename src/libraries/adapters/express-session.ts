@@ -16,6 +16,7 @@ import expressSession, { type Session, type SessionData } from 'express-session'
 import { explainDuration, parseTtl } from '../../api/ttl.ts';
 import type { Store } from '../../client/connect.ts';
 import { invalidArgument, type FlotillaError } from '../../client/flotilla-error.ts';
+import { withNewSnapshots } from '../../client/keys/held-snapshot.ts';
 import type { AdapterConnection } from './connection.ts';
 import { checkOptions, connectionOn } from './express-arguments.ts';
 import { CircuitBreaker, warn } from './outage.ts';
@@ -153,21 +154,23 @@ export class FlotillaSessionStore extends expressSession.Store {
 
   /** Returns the sessions by id, as express-session's MemoryStore does. They show one instant. */
   override all(callback: Callback<Record<string, SessionData>>): void {
-    this.#reportAfterWrites('read', callback, async () => {
+    const list = async (): Promise<Record<string, SessionData>> => {
       const atMs = Date.now();
       const sessions: [string, SessionData][] = [];
       for await (const [id, session] of this.#records.list()) sessions.push([id, this.#loaded(id, session, atMs)]);
       return Object.fromEntries(sessions);
-    });
+    };
+    this.#reportAfterWrites('read', callback, () => withNewSnapshots(list));
   }
 
   /** Reads every session, because a count of the keys would include those that expired during downtime. */
   override length(callback: Callback<number>): void {
-    this.#reportAfterWrites('read', callback, async () => {
-      let count = 0;
-      for await (const _ of this.#records.list()) count += 1;
-      return count;
-    });
+    const count = async (): Promise<number> => {
+      let sessions = 0;
+      for await (const _ of this.#records.list()) sessions += 1;
+      return sessions;
+    };
+    this.#reportAfterWrites('read', callback, () => withNewSnapshots(count));
   }
 
   /** Destroys every session. Not atomic: a session that is created meanwhile may survive. */

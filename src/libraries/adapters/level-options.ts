@@ -1,5 +1,4 @@
 /** Divides the options of `FlotillaLevel` among `connect`, `abstract-level` and the application's hooks. */
-import { editDistance } from '../../base/edit-distance.ts';
 import type { ConnectOptions } from '../../client/connect.ts';
 import { invalidArgument, type FlotillaError } from '../../client/flotilla-error.ts';
 
@@ -31,12 +30,9 @@ const tuningNames = [
 ];
 const knownNames = ['namespace', ...levelNames, ...connectNames];
 
-/** Throws a FlotillaError (`invalid_argument`) for a misspelled option. */
 export function divideOptions(options: object): DividedOptions {
   const entries = Object.entries(options).filter(([name]) => name !== 'namespace');
   const unknown = Object.keys(options).filter((name) => !knownNames.includes(name) && !tuningNames.includes(name));
-  const misspelled = unknown.find((name) => knownNames.some((known) => isNear(name, known)));
-  if (misspelled !== undefined) throw unknownOption(misspelled);
   return {
     forConnect: Object.fromEntries(entries.filter(([name]) => connectNames.includes(name))),
     forLevel: Object.fromEntries(entries.filter(([name]) => !connectNames.includes(name))),
@@ -46,9 +42,4 @@ export function divideOptions(options: object): DividedOptions {
 
 export function unknownOption(name: string): FlotillaError {
   return invalidArgument(`FlotillaLevel has no option ${JSON.stringify(name)}. Use any of: ${knownNames.join(', ')}.`);
-}
-
-/** Short names are close to unrelated words. */
-function isNear(name: string, known: string): boolean {
-  return editDistance(name.toLowerCase(), known.toLowerCase(), { swaps: true }) <= (known.length < 9 ? 1 : 2);
 }

@@ -153,12 +153,11 @@ describe('Level', () => {
     const tuning = { cacheSize: 1, compression: false, writeBufferSize: 1, maxOpenFiles: 1, multithreading: true };
     for (const source of [store, url()]) {
       await level(source, tuning).open();
-      expect(() => level(source, { valueEncodings: 'json' })).toThrow('valueEncodings');
       const cause = { code: 'invalid_argument', message: expect.stringContaining('"ttl"') as string };
       await expect(level(source, { ttl: 60 }).open()).rejects.toMatchObject({ cause });
-      const withHook = level(source, { ttl: 60 });
+      const withHook = level(source, { ttl: 60, namespaces: ['a'] });
       const received = new Promise((resolve) => withHook.hooks.postopen.add(async (given) => resolve(given)));
-      expect(await received).toMatchObject({ ttl: 60 });
+      expect(await received).toMatchObject({ ttl: 60, namespaces: ['a'] });
     }
   });
 
