@@ -143,7 +143,6 @@ it.each([
   [['add', 'mail', '{to: ada}'], 'must be JSON'],
   [['add', 'mail', '1', '--delay', '2030-02-31T09:00Z'], 'Expected a duration'],
   [['add', 'mail', '1', '--delay', '2030-01-01T09:00'], 'Expected a duration'],
-  [['add', 'mail', '1', '--delay', '5000'], '"5000ms" or "5000s"'],
   [['add', 'mail', '1', '--replace'], '--replace needs --id'],
   [['add', 'mail/', '1'], "A queue's name"],
   [['retry', 'mail'], 'either the ids'],
@@ -194,7 +193,7 @@ it('shows a large number that another program has stored as it is', async () => 
   expect(await json(['queue', 'jobs', 'foreign'])).toMatchObject([{ id: 'a', data: { to: 'a b' } }]);
 });
 
-it('clears the delayed jobs only once it knows what to do with those that wait for a retry', async () => {
+it('clears the delayed jobs that wait for a retry only on request', async () => {
   const jobs = queue(store, 'retrying', { backoff: '1h' });
   await jobs.add(1, { id: 'failed' });
   await jobs.add(2, { delay: '1h' });
@@ -202,11 +201,11 @@ it('clears the delayed jobs only once it knows what to do with those that wait f
   await expect.poll(() => jobs.counts()).toMatchObject({ delayed: 2 });
   const clear = ['queue', 'clear', 'retrying', '--state', 'delayed'];
   expect(await flotilla(clear)).toEqual({
-    code: 2,
-    stdout: '',
-    stderr: expect.stringContaining('--no-retries') as string,
+    code: 0,
+    stdout: 'deleted 1 delayed job\n',
+    stderr: expect.stringContaining('--retries') as string,
   });
-  expect(await json([...clear, '--no-retries'])).toMatchObject([{ cleared: 1 }]);
+  expect(await flotilla([...clear, '--no-retries'])).toMatchObject({ code: 0, stderr: '' });
   expect(await jobs.get('failed')).toMatchObject({ state: 'delayed' });
   expect(await json([...clear, '--retries'])).toMatchObject([{ cleared: 1 }]);
 });

@@ -1,5 +1,4 @@
 /** Runs the `flotilla queue` commands that change jobs. Each is one call of the queue library. */
-import { invalidArgument } from '../../client/flotilla-error.ts';
 import { checkedId } from '../../libraries/common/arguments.ts';
 import type { ClearOptions } from '../../libraries/queue/queue.ts';
 import { definedOnly } from '../keys/run.ts';
@@ -72,10 +71,7 @@ export function runClear(path: string, flags: ClearFlags): Promise<void> {
   return withQueue(path, flags, async (queue, admin) => {
     const { state, retries, dryRun } = flags;
     if (state === 'delayed' && retries === undefined && (await admin.hasDelayedRetries())) {
-      throw invalidArgument(
-        'Some delayed jobs have failed, and wait for a retry. Pass --retries to delete them too, or --no-retries ' +
-          'to leave them.',
-      );
+      printNotice('failed jobs that wait for a retry are kept; pass --retries to delete them too');
     }
     const leavesRetries = state === 'delayed' && retries !== true;
     const jobs = (count: number): string => jobCount(count, `${state} job`);

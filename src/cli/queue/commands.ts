@@ -73,7 +73,7 @@ function addQueueChanges(queue: Command): void {
     .description('delete all jobs in one state, except those of schedules')
     .addOption(stateOption('the state of the jobs', ['waiting', 'delayed', 'dead']).makeOptionMandatory())
     .option('--retries', 'with --state delayed, also delete the failed jobs that wait for a retry')
-    .option('--no-retries', 'leave them; one of the two is required if there are such jobs')
+    .option('--no-retries', 'leave them, which is the default')
     .option('--dry-run', 'only count them')
     .option('-y, --yes', 'do not ask on a terminal')
     .action(async (path: string, flags: ClearFlags) => {

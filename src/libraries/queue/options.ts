@@ -15,15 +15,15 @@ const jobsPerPageMax = 1000;
 /** `Intl` accepts some thirty abbreviations, which all end in T. These are the ones with a single meaning. */
 const clearAbbreviations = /^(?:GMT|UCT|CET|EET|MET|WET|CAT|EAT|HST|JST)$/i;
 
-const timeout = durationRule('timeout', 'a duration from 1 ms to 24 days', 1, timeoutMsMax);
+const timeout = durationRule('a duration from 1 ms to 24 days', 1, timeoutMsMax);
 const listed = stateRule('waiting', 'delayed', 'active', 'dead', 'completed');
 
 export const queue = optionsOf('queue', {
   schema: is.schema,
   attempts: is.whole(1),
-  backoff: is.rule('seconds, a duration or a function', (it) => typeof it === 'function' || isWait('backoff', it)),
+  backoff: is.rule('seconds, a duration or a function', (it) => typeof it === 'function' || waitMs(it) !== undefined),
   timeout,
-  keepFor: durationRule('keepFor', 'a duration such as "1h"', 1, Infinity),
+  keepFor: durationRule('a duration such as "1h"', 1, Infinity),
 });
 
 export const add = optionsOf('add', {
@@ -39,7 +39,7 @@ export const add = optionsOf('add', {
 
 export const work = optionsOf('work', {
   concurrency: is.whole(1),
-  ttl: durationRule('ttl', 'from 1 s to 24 h', leaseTtlMsMin, leaseTtlMsMax),
+  ttl: is.rule('from 1 s to 24 h', isLeaseTtl),
   timeout,
   onError: is.type('function'),
 });
@@ -65,7 +65,7 @@ export const result = optionsOf('result', { ...is.call, timeoutMs: is.whole(0) }
 
 export const schedule = optionsOf('schedule', {
   cron: is.type('string'),
-  every: durationRule('every', 'a duration such as "5m"', 1, Infinity),
+  every: durationRule('a duration such as "5m"', 1, Infinity),
   timeZone: {
     ...is.type('string'),
     ifUndefined: ({ cron }) =>
@@ -101,18 +101,24 @@ function checkNotAmbiguous(timeZone: string): void {
   );
 }
 
-function durationRule(name: string, expected: string, msMin: number, msMax: number): Rule {
-  return is.rule(expected, (value) => {
-    const ms = checkedMs(name, value);
-    return ms !== undefined && ms >= msMin && ms <= msMax;
-  });
+/** Undefined unless it is a duration. A negative number is no wait, like a date in the past: it is usually computed. */
+export function waitMs(value: unknown): number | undefined {
+  return durationMs(typeof value === 'number' ? Math.max(0, value) : value);
 }
 
-/** Undefined unless it is a duration. Throws for seconds that may be meant as milliseconds, also if they are a text. */
-function checkedMs(name: string, value: unknown): number | undefined {
+function durationRule(expected: string, msMin: number, msMax: number): Rule {
+  return is.rule(expected, (value) => isDurationWithin(value, msMin, msMax));
+}
+
+function isDurationWithin(value: unknown, msMin: number, msMax: number): boolean {
   const ms = durationMs(value);
-  if (ms !== undefined) checkSeconds(name, value);
-  return ms;
+  return ms !== undefined && ms >= msMin && ms <= msMax;
+}
+
+/** Like the `ttl` of any lease, it throws for seconds that may be meant as milliseconds. */
+function isLeaseTtl(value: unknown): boolean {
+  checkSeconds('ttl', value);
+  return isDurationWithin(value, leaseTtlMsMin, leaseTtlMsMax);
 }
 
 function stateRule(...states: string[]): Rule {
@@ -120,12 +126,8 @@ function stateRule(...states: string[]): Rule {
   return { ...rule, required: true };
 }
 
-function isWait(name: string, value: unknown): boolean {
-  return checkedMs(name, value) !== undefined;
-}
-
 function isDelay(value: unknown): boolean {
-  return isDate(value) ? !Number.isNaN(value.getTime()) : isWait('delay', value);
+  return isDate(value) ? !Number.isNaN(value.getTime()) : waitMs(value) !== undefined;
 }
 
 function isKey(value: unknown): boolean {

@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { isDate } from 'node:util/types';
 import type { CallOptions, Store, Tx } from '../../client/connect.ts';
 import { invalidArgument } from '../../client/flotilla-error.ts';
-import { checkedId, durationMs, plainCall } from '../common/arguments.ts';
+import { checkedId, plainCall } from '../common/arguments.ts';
 import { encode } from '../common/codec.ts';
 import { Deadline } from '../common/deadline.ts';
 import type { Schema } from '../common/schema.ts';
@@ -63,7 +63,7 @@ export class Producer {
 
   async #prepare(input: unknown, { id: given, key, delay, replace = false }: AddOptions): Promise<Addition> {
     if (replace && given === undefined) throw invalidArgument('replace needs the id of the job to replace.');
-    const dueAtMs = isDate(delay) ? Math.max(0, delay.getTime()) : Date.now() + (durationMs(delay) ?? 0);
+    const dueAtMs = isDate(delay) ? Math.max(0, delay.getTime()) : Date.now() + (check.waitMs(delay) ?? 0);
     const id = given === undefined ? this.#newId(dueAtMs, key) : checkedId(given);
     if (key !== undefined && [key, id].some((text) => encodeURIComponent(text).length > keyedIdCharactersMax)) {
       throw invalidArgument(

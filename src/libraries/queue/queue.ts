@@ -65,7 +65,7 @@ export function queue<Input = unknown, Data = Input>(
   const producer = new Producer(store, declaration.keys, schema);
   const rules = { ...declaration, attempts, backoff, timeoutMs: durationMs(timeout), keepMs: durationMs(keepFor) };
   return {
-    ...refusedInTransaction(declaration, asWholeCalls(store, readsOf(declaration))),
+    ...notedInTransaction(declaration, asWholeCalls(store, readsOf(declaration))),
     ...outsideTransaction(store, name)(writesOf<Input>(declaration, producer)),
     in(tx) {
       const guard = insideTransaction(store, name, tx);
@@ -137,18 +137,28 @@ function readsOf<Data>(declaration: Declaration<Data>): Reads<Data> {
   };
 }
 
-/** No commit validates these reads, so a transaction must not depend on them by accident. */
-function refusedInTransaction<Data>({ store, keys }: Declaration<Data>, reads: Reads<Data>): Reads<Data> {
-  const guarded = Object.entries(reads).map(([method, read]: [string, (...words: never[]) => unknown]) => {
-    const checkedRead = (...words: never[]): unknown => {
-      hooksOf(store)?.checkOutside(`${keys.name}.${method}`, `the result of ${keys.name}.in(tx).add or cancel`);
+/**
+ * No commit validates these reads, so one fails the transaction whose function makes it. The read itself succeeds,
+ * because other callers may share its result.
+ */
+function notedInTransaction<Data>({ store, keys }: Declaration<Data>, reads: Reads<Data>): Reads<Data> {
+  const noted = Object.entries(reads).map(([method, read]: [string, (...words: never[]) => unknown]) => {
+    const notedRead = (...words: never[]): unknown => {
+      noteRead(store, `${keys.name}.${method}`, `the result of ${keys.name}.in(tx).add or cancel`);
       return read(...words);
     };
-    // A listing is checked when it is created, and any other read rejects.
-    const isListing = method === 'list' || method === 'deadLetters';
-    return [method, isListing ? checkedRead : async (...words: never[]) => checkedRead(...words)];
+    return [method, notedRead];
   });
-  return Object.fromEntries(guarded) as Reads<Data>;
+  return Object.fromEntries(noted) as Reads<Data>;
+}
+
+/** A client of 0.9 has no hook `noteRead`. This one throws, but has failed the transaction by then. */
+function noteRead(store: Store, call: string, instead: string): void {
+  try {
+    hooksOf(store)?.checkOutside(call, instead);
+  } catch {
+    // The transaction reports this error.
+  }
 }
 
 function writesOf<Input>(declaration: Declaration<unknown>, producer: Producer): Writes<Input> {
@@ -176,17 +186,9 @@ function writesOf<Input>(declaration: Declaration<unknown>, producer: Producer):
 
 /** A caller who means the jobs that were added with a delay must not lose those that are between two attempts. */
 async function clearState(admin: QueueAdmin<unknown>, { state, retries }: ClearOptions): Promise<number> {
-  if (state !== 'delayed') {
-    if (retries !== undefined) throw invalidArgument('retries applies only to delayed jobs. Omit it.');
-    return admin.clear(state);
-  }
-  if (retries === undefined && (await admin.hasDelayedRetries())) {
-    throw invalidArgument(
-      'Some delayed jobs have failed, and wait for a retry. Pass retries: true to delete them too, or ' +
-        'retries: false to leave them.',
-    );
-  }
-  return admin.clear(state, { leavesRetries: retries !== true });
+  if (state === 'delayed') return admin.clear(state, { leavesRetries: retries !== true });
+  if (retries !== undefined) throw invalidArgument('retries applies only to delayed jobs. Omit it.');
+  return admin.clear(state);
 }
 
 function adminOf<Data>({ store, keys, schema }: Declaration<Data>, deadline: Deadline): QueueAdmin<Data> {

@@ -14,7 +14,7 @@ import type {
 
 export type * from './jobs/records.ts';
 
-/** A text such as `500ms`, `30s` or `1h30m`, or seconds. A number that looks like milliseconds, as 5000, is refused. */
+/** A text such as `500ms`, `30s` or `1h30m`, or a number of seconds. */
 export type Duration = number | string;
 
 export interface QueueOptions<Input, Data> {
@@ -59,7 +59,7 @@ export interface JobPageOptions extends ListOptions {
 
 export interface ClearOptions extends CallOptions {
   readonly state: 'waiting' | 'delayed' | 'dead';
-  /** Whether `delayed` includes the failed jobs that wait for a retry. It is required if there are any. */
+  /** Whether `delayed` includes the failed jobs that wait for a retry. Default false. */
   readonly retries?: boolean;
 }
 

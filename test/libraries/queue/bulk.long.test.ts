@@ -104,26 +104,13 @@ describe('clear', () => {
     expect(await jobs.clear({ state: 'delayed', retries: true })).toBe(1);
   });
 
-  it('of delayed jobs is refused while one waits for a retry, unless it is told to leave that', async () => {
+  it('of delayed jobs leaves one that waits for a retry by default', async () => {
     await jobs.add(0, { id: 'failed' });
     jobs = queue<number>(store, 'q', { attempts: 2, backoff: '1h' });
     await failJobs(1);
     await jobs.add(1, { delay: '1h' });
-    await expect(jobs.clear({ state: 'delayed' })).rejects.toThrow(/retries: true.*retries: false/);
     await expect(jobs.clear({ state: 'waiting', retries: false } as never)).rejects.toThrow('only to delayed');
-    expect(await jobs.clear({ state: 'delayed', retries: false })).toBe(1);
-    expect(await jobs.get('failed')).toMatchObject({ state: 'delayed' });
-  });
-
-  it('of delayed jobs leaves one that fails after the call has looked for such jobs', async () => {
-    await jobs.add(0, { id: 'failed' });
-    jobs = queue<number>(store, 'q', { attempts: 2, backoff: '1h' });
-    let pages = 0;
-    const page = async (send: () => unknown) => {
-      if ((pages += 1) === keys.shards.length + 1) await failJobs(1);
-      return send();
-    };
-    expect(await queue(intercepted(store, { page }), 'q').clear({ state: 'delayed' })).toBe(0);
+    expect(await jobs.clear({ state: 'delayed' })).toBe(1);
     expect(await jobs.get('failed')).toMatchObject({ state: 'delayed' });
   });
 

@@ -6,7 +6,7 @@ import { queue, type Queue } from '../../../src/libraries/queue/queue.ts';
 import { open } from '../../../src/embedded/open.ts';
 import { all, gate, intercepted, type Interceptors } from '../../client/support/intercepted.ts';
 import { work } from './queue-workers.ts';
-import { startStub } from '../../client/support/stub-node.ts';
+import { refusal, startStub } from '../../client/support/stub-node.ts';
 
 const range = (length: number) => Array.from({ length }, (_, n) => n);
 const through = (interceptors: Interceptors = {}) => queue<number>(intercepted(store, interceptors), 'q');
@@ -244,4 +244,24 @@ it('a worker and result name the cause if the address belongs to another cluster
   await expect(jobs.result('x', { timeoutMs: 3_600_000 })).rejects.toThrow('belongs to cluster stub');
   const { errors } = work(jobs);
   await expect.poll(() => errors.filter((error) => /belongs to cluster/.test(String(error))).length).toBeGreaterThan(1);
+});
+
+it('adds a job as due if its computed delay has just passed', async () => {
+  await through().add(1, { delay: -0.25 });
+  expect(await waiting()).toEqual([1]);
+});
+
+it("sends the writes of a store whose worker's watch cannot start, as when a partition is lost", async () => {
+  const node = await startStub(({ url }) => (url.pathname === '/v1/watch' ? 'never' : refusal('forbidden')));
+  const stalled = connect(node.url, { timeoutMs: 60_000, autoBatch: false });
+  const paths = () => node.requests.map(({ url }) => url.pathname);
+  const { worker } = work(queue(intercepted(stalled, { lease: () => store.lease({ ttl: '1m' }) }), 'q'));
+  onTestFinished(async () => {
+    await worker.stop();
+    await stalled.close();
+    await node.close();
+  });
+  await expect.poll(paths).toContain('/v1/watch');
+  const adding = queue(stalled, 'q').add(1, { timeoutMs: 10_000 });
+  await expect(adding, 'the response of the node').rejects.toMatchObject({ code: 'forbidden' });
 });

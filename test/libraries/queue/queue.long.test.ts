@@ -122,7 +122,7 @@ describe('jobs', () => {
 
   it('refuse bad arguments', async () => {
     const calls: [string, () => unknown][] = [
-      ['delay must be', () => jobs.add(1, { delay: -1 })],
+      ['delay must be', () => jobs.add(1, { delay: Number.NaN })],
       ['delay must be', () => jobs.add(1, { delay: new Date(Number.NaN) })],
       ['Use any of: id', () => jobs.add(1, { jobId: 'a' } as object)],
       ['An id must be', () => jobs.add(1, { id: '' })],

@@ -1,5 +1,5 @@
 /** Options that a queue refuses, because it would otherwise do something else than its caller meant. */
-import { describe, expect, it, vi } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import * as check from '../../../src/libraries/queue/options.ts';
 import { failure } from '../../../src/libraries/queue/worker/endings.ts';
 import type { Work } from '../../../src/libraries/queue/worker/work.ts';
@@ -26,32 +26,33 @@ it('accepts an undefined option that drops nothing', () => {
   check.schedule({ every: '1h', cron: undefined, timeZone: undefined });
 });
 
-describe.each<[Call, string]>([
+it.each<[Call, string]>([
   ['add', 'delay'],
   ['queue', 'backoff'],
   ['queue', 'timeout'],
   ['queue', 'keepFor'],
-  ['work', 'ttl'],
   ['work', 'timeout'],
   ['schedule', 'every'],
-])('in %s, %s', (call, name) => {
-  it.each([5000, 60_000, '5000'])('refuses %j, which may be milliseconds', (value) => {
-    expect(() => check[call]({ [name]: value })).toThrow(new RegExp(`${name} .*"${value}ms" or "${value}s"`));
-  });
+])('in %s, %s is seconds whatever its digits', (call, name) => {
+  for (const value of [5, 5000, 18_000, 41_499, 41_500, '5000', '5000ms']) check[call]({ [name]: value });
+});
 
-  it('accepts seconds that are plainly meant', () => {
-    for (const value of [5, 3600, 86_400, '5000s', '5000ms']) check[call]({ [name]: value });
-  });
+it("asks for the unit of a worker's lease, which may be meant as milliseconds", () => {
+  for (const ttl of [5000, '5000']) expect(() => check.work({ ttl })).toThrow(/ttl .*"5000ms" or "5000s"/);
+  for (const ttl of [5, 3600, '5000s', '5000ms']) check.work({ ttl });
 });
 
 it.each([
-  [1, 5000, 1],
-  [2, 2000, 1],
-  [10, 1024, 0],
-  [1, 3600, 0],
-])('a backoff function that follows attempt %i with %i causes %i reports', (attempts, wait, reports) => {
+  [5000, 5000],
+  [18_000, 18_000],
+  [1024, 1024],
+  [-2.5, 0],
+  [2 ** 40, 3650 * 86_400],
+])('waits after a backoff function returns %d, for %d seconds', (wait, seconds) => {
   const report = vi.fn();
   const work = { attempts: 20, backoff: () => wait, report } as unknown as Work;
-  const { dueAtMs } = failure(work, { attempts, crashes: 0 }, new Error('no')) as { dueAtMs: number };
-  expect([report.mock.calls.length, dueAtMs - Date.now() > 1_000_000]).toEqual([reports, reports === 0]);
+  const beforeMs = Date.now();
+  const { dueAtMs } = failure(work, { attempts: 1, crashes: 0 }, new Error('no')) as { dueAtMs: number };
+  expect(report).not.toHaveBeenCalled();
+  expect(dueAtMs - seconds * 1000).toSatisfy((atMs: number) => atMs >= beforeMs && atMs <= Date.now());
 });

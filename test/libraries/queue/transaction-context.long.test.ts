@@ -20,14 +20,27 @@ it.each<[string, () => Promise<unknown>]>([
   ['add', () => jobs.add(2)],
   ['cancel', () => jobs.cancel('x')],
   ['pause', () => jobs.pause()],
-  ['get', () => jobs.get('x')],
-  ['list', () => all(jobs.list({ state: 'waiting' }))],
-  ['counts', () => jobs.counts()],
-  ['result', () => jobs.result('x', { timeoutMs: 0 })],
 ])('refuses %s, and names it', async (name, call) => {
   await jobs.add(1, { id: 'x' });
   await expect(store.transaction(call)).rejects.toThrow(`q.${name} was called inside a transaction`);
   expect(await jobs.status()).toMatchObject({ counts: { waiting: 1 }, paused: false });
+});
+
+it.each<[string, () => Promise<unknown>, object]>([
+  ['get', () => jobs.get('x'), { data: 1 }],
+  ['list', () => all(jobs.list({ state: 'waiting' })), [{ data: 1 }]],
+  ['deadLetters', () => all(jobs.deadLetters()), []],
+  ['counts', () => jobs.counts(), { waiting: 1 }],
+  ['result', () => jobs.result('x', { timeoutMs: 0 }).catch((error: unknown) => error), { code: 'deadline_exceeded' }],
+])('serves %s, which other callers may share, and fails the transaction', async (name, call, expected) => {
+  await jobs.add(1, { id: 'x' });
+  let shared: Promise<unknown> | undefined;
+  const committing = store.transaction(async (tx) => {
+    await (shared ??= call());
+    tx.set('k', '');
+  });
+  await expect(committing).rejects.toThrow(`q.${name} was called inside a transaction`);
+  expect([await shared, await store.has('k')]).toMatchObject([expected, false]);
 });
 
 it('makes calls outside the transaction on request', async () => {

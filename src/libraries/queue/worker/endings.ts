@@ -4,11 +4,10 @@
  * Safety: each compares the ETag of the claim. So it applies at most once however often it is sent, and a worker that
  * was paused cannot end a job that has passed to another attempt. No rule here depends on a clock.
  */
-import { checkSeconds } from '../../../client/arguments/seconds.ts';
+import { ttlMsMax } from '../../../api/ttl.ts';
 import type { Tx } from '../../../client/connect.ts';
 import { invalidArgument } from '../../../client/flotilla-error.ts';
 import { jsonText } from '../../../client/keys/json-text.ts';
-import { durationMs } from '../../common/arguments.ts';
 import { refusal } from '../../common/errors.ts';
 import { inOrder } from '../../common/in-order.ts';
 import { enterWaiting } from '../jobs/due-hints.ts';
@@ -20,6 +19,7 @@ import { advanceChain } from '../jobs/transitions.ts';
 import { portOf } from '../store-port.ts';
 import { detailsOf, summaryOf } from './error-details.ts';
 import type { Persist } from './persist.ts';
+import { waitMs } from '../options.ts';
 import type { Work } from './work.ts';
 
 /** A job's active key. */
@@ -166,9 +166,9 @@ function writesOf({ shard, id, key }: Claim, ending: Ending): QueueWrite[] {
 function backoffMs({ backoff, report }: Work, attempt: number, cause: unknown): number | null {
   try {
     const wait = typeof backoff === 'function' ? backoff(attempt, cause) : backoff;
-    const waitMs = wait === null ? null : durationMs(wait);
-    checkSeconds('The result of backoff', wait);
-    if (waitMs !== undefined) return waitMs;
+    // An exponential backoff can outgrow the longest duration.
+    const ms = wait === null ? null : waitMs(typeof wait === 'number' ? Math.min(wait, ttlMsMax / 1000) : wait);
+    if (ms !== undefined) return ms;
     report(invalidArgument('backoff must return seconds, a duration such as "30s", or null.'));
   } catch (error) {
     report(error);

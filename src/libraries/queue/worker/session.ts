@@ -50,8 +50,11 @@ export class WorkerSession {
 
   async #watch(): Promise<void> {
     const { store, keys } = this.#owner.work;
+    const { signal } = this.lease;
+    // The store's writes would wait for a watch without a cursor, and so stop while any partition is unavailable.
+    const from = await store.watchCursor(keys.watched, { signal });
     try {
-      for await (const event of store.watch(keys.watched, { bookmarks: true, signal: this.lease.signal })) {
+      for await (const event of store.watch(keys.watched, { from, bookmarks: true, signal })) {
         if (this.#heardAtMs === undefined) void this.#refresh();
         this.#heardAtMs = performance.now();
         if (event.type !== 'bookmark') this.shards[shardOfKey(event.keyText)]?.apply(event);
