@@ -49,7 +49,7 @@ describe('@keyv/test-suite', () => {
       super({ ...options, store: newStore() });
     }
   }
-  describe('iterator', () => keyvIteratorTests(vitest, KeyvWithOwnAdapter as typeof Keyv, newStore));
+  describe('iterator', () => keyvIteratorTests(vitest, KeyvWithOwnAdapter, newStore));
 
   it('has run all its tests', ({ task, expect }) => {
     const tests = task.suite!.tasks.flatMap((group) => (group.type === 'suite' ? group.tasks : []));
