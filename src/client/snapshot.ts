@@ -25,6 +25,7 @@ import type {
   PageOptions,
   ScanOptions,
 } from './options.ts';
+import { ReadsInFlight } from './transactions/reads-in-flight.ts';
 
 type AtSnapshot<Options> = Omit<Options, 'consistency'>;
 
@@ -48,6 +49,9 @@ export class Snapshot {
   readonly #id: string;
   /** Another request or process may have the id. */
   #isShared: boolean;
+  #idle: Promise<void> | undefined;
+  /** A release waits for these, or `return snapshot.page()` in an `await using` scope would fail only under writes. */
+  readonly #reads = new ReadsInFlight();
   #hasEnded = false;
 
   /** Use `store.snapshot`. */
@@ -174,7 +178,7 @@ export class Snapshot {
   ): Promise<Page<Listed<KeysOnly, Delimiter>>>;
   async page(...given: Overloaded<Key, PageOptions>): Promise<Page<ScanItem>> {
     const options = this.#inRange(withPrefix(optionCheckers.page, given));
-    return readPage(this.#listings, options, this.#begin(options));
+    return this.#reads.add(readPage(this.#listings, options, this.#begin(options)));
   }
 
   /**
@@ -192,11 +196,12 @@ export class Snapshot {
   count(prefix: Key, options?: AtSnapshot<CountOptions>): Promise<number>;
   async count(...given: Overloaded<Key, CountOptions>): Promise<number> {
     const options = this.#source.keys.range(withoutAfter(this.#inRange(withPrefix(optionCheckers.count, given))));
-    return countKeys(this.#listings, options, this.#begin(options));
+    return this.#reads.add(countKeys(this.#listings, options, this.#begin(options)));
   }
 
   /**
-   * Ends the snapshot now, also for everyone who has its id. Never rejects: a snapshot expires by itself.
+   * Frees the snapshot after its reads in flight, also for others who have its id.
+   * Never rejects: a snapshot expires by itself.
    *
    * @example
    * ```ts
@@ -210,6 +215,7 @@ export class Snapshot {
    */
   async release(): Promise<void> {
     this.#hasEnded = true;
+    if (!this.#reads.isIdle()) await (this.#idle ??= this.#reads.idle());
     await this.#source.held.release();
   }
 
@@ -232,7 +238,7 @@ export class Snapshot {
     const { connection, keys, held } = this.#source;
     optionCheckers.snapshotGet.check(options);
     const stored = names.map((name) => keyBytes(keys.key(name)));
-    return getFromSnapshot(connection.caller, held, stored, this.#begin(options));
+    return this.#reads.add(getFromSnapshot(connection.caller, held, stored, this.#begin(options)));
   }
 
   #inRange<Options extends Pick<ScanOptions, 'prefix' | 'consistency'>>(options: Options): Options {

@@ -28,7 +28,10 @@ export class AttemptSnapshot {
     const { prefix } = keys.target({ prefix: '' });
     const timeoutMs = Math.min(Math.ceil(limits.timeoutMs / 2), openTimeoutMsMax);
     try {
-      return new AttemptSnapshot(caller, await HeldSnapshot.open(caller, prefix, { ...limits, timeoutMs }));
+      return new AttemptSnapshot(
+        caller,
+        await HeldSnapshot.open(caller, prefix, { ...limits, timeoutMs, defaultTimeout: false }),
+      );
     } catch (error) {
       if (error instanceof FlotillaError) return undefined;
       throw error;

@@ -1,4 +1,4 @@
-/** Counts the reads that one run of a transaction's function is waiting for, so that a missing `await` is noticed. */
+/** Counts the reads that a snapshot, or one run of a transaction's function, is waiting for. */
 import process from 'node:process';
 
 /** As it was when this module was loaded, because the fake timers of an application's tests may replace it. */

@@ -103,7 +103,9 @@ export class WriteBuffer {
 }
 
 export function tooManyKeys(): FlotillaError {
-  return invalidArgument(`A transaction may read ${operationsMax} keys and write ${operationsMax}. Split the work.`);
+  return invalidArgument(
+    `A transaction may read ${operationsMax} keys and write ${operationsMax}. Split the work, or read a range with tx.scan.`,
+  );
 }
 
 function restorerOf<Value>(map: Map<string, Value>, name: string): () => void {

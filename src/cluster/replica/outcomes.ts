@@ -107,6 +107,8 @@ export interface Overloaded {
   readonly retryAfterMs: number;
   /** Set if the connection to the leader is overloaded, not the leader itself. Peers ignore it. */
   readonly congested?: true;
+  /** Set by the node of a read that has waited for a cut until its deadline. */
+  readonly awaitsCut?: true;
 }
 
 /** Whether a write's entry was committed. The state machine may still have found its keys moved or being restored. */

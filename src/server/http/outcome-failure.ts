@@ -94,9 +94,15 @@ export function unknownOutcome({
 }
 
 /** `Retry-After` is the time that the current queue needs, rounded up to whole seconds. */
-function overloaded({ partition, detail, retryAfterMs }: Extract<KvOutcome, { type: 'overloaded' }>): Failure {
+function overloaded({
+  partition,
+  detail,
+  retryAfterMs,
+  awaitsCut,
+}: Extract<KvOutcome, { type: 'overloaded' }>): Failure {
   const seconds = Math.max(1, Math.ceil(retryAfterMs / 1000));
   const headers = ['Flotilla-Partition', String(partition), 'Retry-After', String(seconds)];
+  if (awaitsCut === true) headers.push('Flotilla-Scan', 'waiting');
   return failure('overloaded', detail, { partition, headers });
 }
 

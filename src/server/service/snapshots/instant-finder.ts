@@ -148,5 +148,5 @@ export function noInstant(partition: PartitionId): KvOutcome {
   const detail =
     'the keys keep changing, and writes could not be paused for a snapshot within the timeout; ' +
     'retry, raise the timeout, or read with consistency=latest';
-  return { type: 'overloaded', partition, detail, retryAfterMs: 0 };
+  return { type: 'overloaded', partition, detail, retryAfterMs: 0, awaitsCut: true };
 }
