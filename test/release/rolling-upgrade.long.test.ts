@@ -72,7 +72,7 @@ async function nextRounds(workers: readonly { rounds: number; errors: unknown[] 
   }
 }
 
-test('a rolling upgrade and a rollback disturb no write, watch, transaction, lease or lock', async () => {
+test('a rolling upgrade and a rollback disturb no write, scan, watch, transaction, lease or lock', async () => {
   const { cluster, client, urls } = await startReleased(release);
   const stores = Object.entries({
     released: client.connect(urls, { timeoutMs: 30_000 }),
@@ -86,7 +86,16 @@ test('a rolling upgrade and a rollback disturb no write, watch, transaction, lea
   for (const [index, [name, store]] of stores.entries()) await store.set(`kept/${name}`, '', { lease: leases[index]! });
 
   const keepWriting = () => nextRounds([...writers, ...users]);
-  const replace = replacer(cluster, keepWriting);
+  const replaceNode = replacer(cluster, keepWriting);
+  const fixed = Array.from({ length: 12 }, (_, index) => `fixed/${10 + index}`);
+  await stores[1]![1].batch(fixed.map((key) => ({ op: 'put', key, value: '' })));
+  /** A scan of each client has read its first page before the node is replaced, and reads the others afterwards. */
+  const replace: typeof replaceNode = async (...given) => {
+    const scans = stores.map(([, store]) => store.scan('fixed/', { pageSize: 2 }));
+    for (const scan of scans) await scan[Symbol.asyncIterator]().next();
+    await replaceNode(...given);
+    for (const scan of scans) expect(await Array.fromAsync(scan, ({ key }) => key)).toEqual(fixed.slice(1));
+  };
   const [first, second, third] = cluster.nodes as [TestNode, TestNode, TestNode];
   const { store } = writers[1]!;
   const versions = async () => (await store.cluster.stats()).map((node) => node.version);

@@ -148,11 +148,10 @@ describe('conditions and keepTtl', () => {
   });
 });
 
-it('getMany reads more keys than a batch holds, in order', async () => {
+it.each([true, false])('getMany reads more keys than a batch holds, in order (atomic: %s)', async (atomic) => {
   await store.batch([0, 7, 1099].map((i) => ({ op: 'put', key: `many/${i}`, value: String(i) })));
   const keys = Array.from({ length: 1100 }, (_, i) => `many/${i}`);
-  await expect(store.getMany(keys, { timeoutMs: 30_000 })).rejects.toThrow('1097 of them are absent');
-  const entries = await store.getMany([...keys, Buffer.from('many/7')], { timeoutMs: 30_000, atomic: false });
+  const entries = await store.getMany([...keys, Buffer.from('many/7')], { timeoutMs: 30_000, atomic });
   expect(entries).toHaveLength(1101);
   expect(entries.flatMap((entry, i) => (entry ? [`${i}=${entry.text()}`] : []))).toEqual([
     '0=0',

@@ -157,14 +157,13 @@ describe('pages', () => {
   });
 });
 
-it('a snapshot is one page, and a longer one fails before it yields anything', async () => {
+it("a scan with consistency 'snapshot' has any number of pages", async () => {
   const keys = Array.from({ length: 150 }, (_, n) => `k${100 + n}`);
   const { space } = await spaceWith(keys);
   const consistency = 'snapshot';
   expect(await listed(space.scan({ consistency }))).toEqual(keys);
   expect(await listed(space.scan({ consistency, pageSize: 2, limit: 2 }))).toEqual(keys.slice(0, 2));
-  const long = space.scan({ consistency, pageSize: 149 })[Symbol.asyncIterator]();
-  await expect(long.next()).rejects.toMatchObject({ code: 'value_too_large', outcome: 'not_applied' });
+  expect(await listed(space.scan({ consistency, pageSize: 149 }))).toEqual(keys);
   const { cursor } = await space.page({ consistency });
   expect(names((await space.page({ consistency, cursor })).entries)).toEqual(keys.slice(100));
 });
@@ -320,6 +319,7 @@ describe('tx.scan', () => {
       async (tx) => {
         await collect(tx.scan('hot/'));
         await outside.increment('hot/n');
+        tx.set('seen', '');
       },
       { timeoutMs: 2000 },
     );

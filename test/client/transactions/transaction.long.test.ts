@@ -110,7 +110,6 @@ it.each<[string, () => Promise<unknown>]>([
   ['The key is empty', () => store.transaction((tx) => tx.delete(''))],
   ['ifMatch', () => store.transaction((tx) => tx.set('k', 'v', { ifMatch: '"1-1"' } as never))],
   ['write 1000', () => store.transaction((tx) => Array.from({ length: 1001 }, (_, n) => tx.delete(`k${n}`)))],
-  ['1001 of them are absent', () => store.getMany(Array<string>(1001).fill('k'), { atomic: true })],
   ['cannot be stale', () => store.getMany(['k'], { atomic: true, consistency: 'stale' })],
 ])('refuses a call with "%s"', async (message, call) => {
   await expect(call()).rejects.toMatchObject({
