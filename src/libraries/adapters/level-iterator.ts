@@ -6,6 +6,7 @@
  * seek. Otherwise the node keeps the page's instant as a snapshot, which serves the rest until the iterator closes.
  */
 import { AbstractIterator } from 'abstract-level';
+import { isEventLoopTurnOver, waitForEventLoopTurn } from '../../base/event-loop-turns.ts';
 import type { ScanKey, Snapshot, Store } from '../../client/connect.ts';
 import { flexibleSize, snapshotListener } from '../../client/library-hooks.ts';
 import { latest } from '../common/latest.ts';
@@ -98,6 +99,8 @@ export class FlotillaIterator<Database> extends AbstractIterator<Database, Buffe
     try {
       await connection.read(async (store) => {
         const page = await this.#awaitFirstPage();
+        // The first page is in memory, so a consumer that computes would otherwise never let a timer run.
+        if (isEventLoopTurnOver()) await waitForEventLoopTurn();
         while (entries.length < size && this.#unread !== undefined) {
           const unread = this.#unread;
           this.#buffered ??= page.items.values().filter(({ key }) => contains(unread, Buffer.from(key)));
