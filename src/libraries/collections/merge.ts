@@ -2,157 +2,157 @@
  * Applies an update's changes to the stored JSON text. A schema's output lacks the fields that the schema does not know,
  * and JavaScript rounds long numbers. So the text of each part is copied, unless the update has changed that part.
  *
- * A hidden field of the record itself always stays. One of a nested object stays only while that object is unchanged,
- * because nothing shows whether a changed object still describes the same thing. A field that is passed to `update`
- * then replaces the object. A function may have meant to edit it or to replace it, and is refused.
+ * Such a hidden part stays for as long as its object does. A field's name identifies its object. An element's position
+ * does not, because an update may remove, replace or move elements, and one user must never inherit another's hidden
+ * role. An element is therefore the stored one only if a function has derived it from that, if it is unchanged, or if it
+ * has the same `id`.
  */
-import { invalidArgument } from '../../client/flotilla-error.ts';
+import { isRecord } from '../../client/arguments/option-checker.ts';
+import { isObject } from '../common/json.ts';
 
-/** Three JSON texts of a record, or of one part of it. */
-export interface JsonVersions {
+/** Two JSON texts of a record, or of one part of it. */
+interface Origin {
   readonly stored: string;
   /** The schema's output for the stored text. */
   readonly read: string;
+}
+
+export interface JsonVersions extends Origin {
   /** The schema's output for the update's result. */
   readonly changed: string;
+  /** The update's result itself, if it is derived from a value of `withOrigins`. */
+  readonly result?: unknown;
 }
 
 /** The texts of an object's fields by name, or of an array's elements by position. */
 export type Members = Map<string, string>;
 
 const token = /"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\],:]/g;
-
-/** Where a part is in its record. */
-interface FieldLocation {
-  readonly path: readonly string[];
-  /** The part is within a field that the update was passed. */
-  readonly isAssigned: boolean;
-}
-
-/** Something stored that the schema's output lacks. */
-interface HiddenPart {
-  readonly kind: 'field' | 'digits';
-  readonly path: readonly string[];
-}
+/** It is enumerable, so that `{ ...element, count }` copies it, as it would copy the hidden fields themselves. */
+const originMark = Symbol('stored element');
 
 /**
  * `assigned` has the top-level fields that the update names. Such a field gets its value even if the schema already
  * read it as that, for example as the fallback for an unknown value. If it has no value, it is removed.
  */
 export function mergeRecord(versions: JsonVersions, assigned: ReadonlySet<string> = new Set()): string {
-  const root: FieldLocation = { path: [], isAssigned: false };
-  return areAll(versions, '{') ? mergeObjects(versions, root, assigned) : merge(versions, root);
+  return areAll(versions, '{') ? mergeObjects(versions, false, assigned) : merge(versions, false);
 }
 
-function merge(versions: JsonVersions, place: FieldLocation): string {
+/** Returns `value`, whose JSON is `read`, or a copy in which each element that has hidden parts knows its stored text. */
+export function withOrigins<Value>(value: Value, origin: Origin): Value {
+  if (!isObject(value) || !hasHiddenPart(origin)) return value;
+  const stored = membersOf(origin.stored);
+  const read = membersOf(origin.read);
+  const originOf = (name: string): Origin => ({ stored: stored.get(name) ?? '', read: read.get(name) ?? '' });
+  if (!Array.isArray(value)) {
+    const fields = Object.entries(value).map(([name, field]) => [name, withOrigins(field, originOf(name))]);
+    return Object.fromEntries(fields) as Value;
+  }
+  if (stored.size !== read.size) return value;
+  return value.map((element: unknown, at) => {
+    const inner = originOf(String(at));
+    const copy = withOrigins(element, inner);
+    return copy !== element && isRecord(copy) ? { ...copy, [originMark]: inner } : copy;
+  }) as Value;
+}
+
+/** `isAssigned` says that the part is within a field that the update was passed. */
+function merge(versions: JsonVersions, isAssigned: boolean): string {
   const { stored, read, changed } = versions;
   if (stored === read) return changed;
-  if (areAll(versions, '[')) return mergeArrays(versions, place);
-  if (!areAll(versions, '{')) {
-    const isKept = changed === (place.isAssigned ? JSON.stringify(JSON.parse(stored)) : read);
-    return isKept ? stored : changed;
-  }
-  if (changed !== read) {
-    if (place.isAssigned) return changed;
-    const hidden = hiddenPartsOf(stored, read, place.path).find(({ kind }) => kind === 'field');
-    if (hidden !== undefined) throw unclearChange(hidden);
-  }
-  return mergeObjects(versions, place);
+  if (areAll(versions, '[')) return mergeArrays(versions, isAssigned);
+  if (areAll(versions, '{')) return mergeObjects(versions, isAssigned);
+  return changed === (isAssigned ? JSON.stringify(JSON.parse(stored)) : read) ? stored : changed;
 }
 
-function mergeObjects(versions: JsonVersions, place: FieldLocation, assigned: ReadonlySet<string> = new Set()): string {
-  const read = membersOf(versions.read);
-  const changed = membersOf(versions.changed);
+function mergeObjects(versions: JsonVersions, isAssigned: boolean, assigned: ReadonlySet<string> = new Set()): string {
+  const known = membersOf(versions.read);
+  const wanted = membersOf(versions.changed);
   const merged = membersOf(versions.stored);
-  for (const name of [...read.keys(), ...assigned]) if (!changed.has(name)) merged.delete(name);
-  for (const [name, text] of changed) {
-    const inner = { path: [...place.path, name], isAssigned: place.isAssigned || assigned.has(name) };
-    merged.set(name, mergeMember(merged.get(name), read.get(name), text, inner));
+  for (const name of [...known.keys(), ...assigned]) if (!wanted.has(name)) merged.delete(name);
+  for (const [name, changed] of wanted) {
+    const stored = merged.get(name);
+    const read = known.get(name);
+    const result = isObject(versions.result) ? versions.result[name] : undefined;
+    const isNew = stored === undefined || read === undefined;
+    merged.set(name, isNew ? changed : merge({ stored, read, changed, result }, isAssigned || assigned.has(name)));
   }
   return objectText(merged);
 }
 
-function mergeArrays(versions: JsonVersions, place: FieldLocation): string {
+function mergeArrays(versions: JsonVersions, isAssigned: boolean): string {
   const stored = [...membersOf(versions.stored).values()];
   const read = [...membersOf(versions.read).values()];
   const changed = [...membersOf(versions.changed).values()];
-  // The positions do not correspond if the schema has added or dropped elements.
+  // The positions do not correspond if the schema has added or dropped elements. Those that it has dropped stay.
   if (stored.length !== read.length) {
-    if (place.isAssigned) return versions.changed;
+    if (isAssigned) return versions.changed;
     if (versions.changed === versions.read) return versions.stored;
-    const [hidden] = hiddenPartsOf(versions.stored, versions.read, place.path);
-    if (hidden !== undefined) throw unclearChange(hidden);
-    return versions.changed;
+    const known = new Set(read);
+    return `[${[...changed, ...stored.filter((text) => !known.has(text))].join(',')}]`;
   }
 
-  const origins = originsOf(stored, read, changed);
-  if (!place.isAssigned && origins.includes(undefined)) {
-    // A new element may be an edited version of any that is gone.
-    const kept = new Set(origins);
-    for (const [at, text] of stored.entries()) {
-      const [hidden] = kept.has(at) ? [] : hiddenPartsOf(text, read[at] ?? text, [...place.path, String(at)]);
-      if (hidden !== undefined) throw unclearChange(hidden);
-    }
-  }
+  const old = stored.map((text, at) => ({ stored: text, read: read[at] as string }));
+  const results = alignedResults(versions.result, changed);
+  const origins = changed.map((_, at) => markOf(results[at]));
+  for (const keyOf of [(text: string) => text, idOf]) matchOrigins(origins, old, changed, keyOf);
   const merged = changed.map((text, at) => {
-    const origin = origins[at];
-    return origin === undefined ? text : mergeMember(stored[origin], read[origin], text, place);
+    // An array within an array has no fields to inherit, and its own elements are matched in turn.
+    const origin = origins[at] ?? (text.startsWith('[') ? old[at] : undefined);
+    return origin === undefined ? text : merge({ ...origin, changed: text, result: results[at] }, isAssigned);
   });
   return `[${merged.join(',')}]`;
 }
 
-function mergeMember(
-  stored: string | undefined,
-  read: string | undefined,
-  changed: string,
-  place: FieldLocation,
-): string {
-  return stored === undefined || read === undefined ? changed : merge({ stored, read, changed }, place);
+/** The elements of an update's result, unless the schema has moved them to other positions, as by sorting. */
+function alignedResults(result: unknown, changed: readonly string[]): readonly unknown[] {
+  if (!Array.isArray(result) || result.length !== changed.length) return [];
+  const texts = new Set(changed);
+  const isMoved = (element: unknown, at: number): boolean => {
+    const text = markOf(element) === undefined ? '' : JSON.stringify(element);
+    return text !== changed[at] && texts.has(text);
+  };
+  return result.some(isMoved) ? [] : result;
 }
 
-/** For each element of `changed`, the position of the equal one in `read`. Undefined if there is none, or it is unclear. */
-function originsOf(stored: string[], read: string[], changed: string[]): (number | undefined)[] {
-  const positions = positionsOf(read);
-  for (const [text, remaining] of positionsOf(changed)) {
-    const equal = positions.get(text) ?? [];
+function markOf(element: unknown): Origin | undefined {
+  return isObject(element) ? (element[originMark] as Origin | undefined) : undefined;
+}
+
+/** Fills the gaps in `origins` with the unclaimed elements of `old` that have the same key. */
+function matchOrigins(
+  origins: (Origin | undefined)[],
+  old: readonly Origin[],
+  changed: readonly string[],
+  keyOf: (text: string) => string | undefined,
+): void {
+  const claimed = new Set(origins.map((origin) => origin?.stored));
+  const free = old.filter(({ stored }) => !claimed.has(stored));
+  const candidates = Map.groupBy(free, ({ read }) => keyOf(read));
+  const gaps = [...changed.keys()].filter((at) => origins[at] === undefined);
+  for (const [key, positions] of Map.groupBy(gaps, (at) => keyOf(changed[at] as string))) {
+    const alike = key === undefined ? [] : (candidates.get(key) ?? []);
     // Some of several elements that only look alike were removed, and nothing shows which.
-    if (remaining.length < equal.length && new Set(equal.map((at) => stored[at])).size > 1) positions.delete(text);
+    if (positions.length < alike.length && new Set(alike.map(({ stored }) => stored)).size > 1) continue;
+    for (const [nth, at] of positions.entries()) origins[at] = alike[nth];
   }
-  return changed.map((text) => positions.get(text)?.pop());
 }
 
-/** The positions of each text, from the last to the first. */
-function positionsOf(texts: readonly string[]): Map<string, number[]> {
-  const positions = new Map<string, number[]>();
-  for (const [at, text] of [...texts.entries()].reverse()) {
-    positions.getOrInsert(text, []).push(at);
-  }
-  return positions;
+function idOf(text: string): string | undefined {
+  const id = text.startsWith('{') ? membersOf(text).get('id') : undefined;
+  return id === 'null' ? undefined : id;
 }
 
-/** The hidden parts within an object or array. A field that is null holds nothing that could be lost. */
-function hiddenPartsOf(stored: string, read: string, parent: readonly string[]): HiddenPart[] {
-  if (stored === read || stored[0] !== read[0]) return [];
+/** Whether an object or array has a field or the digits of an integer that the schema's output lacks. */
+function hasHiddenPart({ stored, read }: Origin): boolean {
+  if (stored === read || stored.trimStart()[0] !== read[0]) return false;
   const known = membersOf(read);
-  return [...membersOf(stored)].flatMap(([name, text]): HiddenPart[] => {
-    const path = [...parent, name];
+  return [...membersOf(stored)].some(([name, text]) => {
     const output = known.get(name);
-    if (output === undefined) return text === 'null' ? [] : [{ kind: 'field', path }];
-    const isRounded = text !== output && /^-?\d{16,}$/.test(text) && Number(text) === Number(output);
-    return isRounded ? [{ kind: 'digits', path }] : hiddenPartsOf(text, output, path);
+    if (output === undefined) return true;
+    return /^-?\d{16,}$/.test(text) ? text !== output : hasHiddenPart({ stored: text, read: output });
   });
-}
-
-function unclearChange({ kind, path }: HiddenPart): Error {
-  const [problem, remedy] =
-    kind === 'field'
-      ? ['which the schema does not know', 'add it to the schema, or let unknown fields pass, as z.looseObject does']
-      : ['an integer that JavaScript rounds', 'store it as a string'];
-  return invalidArgument(
-    `The record has ${JSON.stringify(path.join('.'))}, ${problem}. The function has changed or replaced what ` +
-      `contains it, so it may or may not still apply. To keep it, ${remedy}. ` +
-      'To discard it, pass the new value as a field, as in update(id, { address }), or call set.',
-  );
 }
 
 function areAll({ stored, read, changed }: JsonVersions, bracket: '{' | '['): boolean {

@@ -6,7 +6,8 @@ import { isObject, maybeJson } from '../common/json.ts';
 import { decodeRecord, indexIssuesOf, type CollectionDefinition, type StoredRecord } from './definition.ts';
 import { fieldValues } from './fields.ts';
 import type { IndexKeys } from './layout.ts';
-import { membersOf, mergeRecord, objectText } from './merge.ts';
+import { membersOf, mergeRecord, objectText, withOrigins } from './merge.ts';
+import { isPlainData } from './plain-data.ts';
 import { checkFields, checkResult, type Fields } from './update-fields.ts';
 
 export interface OldRecord<Value> extends StoredRecord {
@@ -29,6 +30,11 @@ export async function oldRecordOf<Value>(
   }
 }
 
+/** The value that the application's function gets. */
+export function argumentOf<Value>({ value, text, readText }: OldRecord<Value>): Value {
+  return withOrigins(value, { stored: text, read: readText });
+}
+
 /** Like `encodeRecord`. `fields` are those that the application has passed, unless it has passed a function. */
 export async function encodeUpdate<Value>(
   definition: CollectionDefinition<Value>,
@@ -37,7 +43,9 @@ export async function encodeUpdate<Value>(
   fields: Fields | undefined,
 ): Promise<Encoded<Value>> {
   const key = definition.records.keyOf(old.id);
-  const encoded = await encode(definition.schema, key, input);
+  // A schema may reject the symbols of `withOrigins`, and a clone lacks them.
+  const mayHaveMarks = fields === undefined && old.text !== old.readText && isPlainData(input);
+  const encoded = await encode(definition.schema, key, mayHaveMarks ? structuredClone(input) : input);
   const { value, text } = encoded;
   if (fields === undefined) await checkResult(definition, input, old.readText);
   else await checkFields(definition, fields, { old: old.value, value });
@@ -53,7 +61,7 @@ export async function encodeUpdate<Value>(
   const isAssigned = (name: string): boolean =>
     fields?.[name] === undefined || (isObject(value) && Object.hasOwn(value, name));
   const assigned = new Set(Object.keys(fields ?? {}).filter(isAssigned));
-  const merged = mergeRecord({ stored: old.text, read: old.readText, changed: text }, assigned);
+  const merged = mergeRecord({ stored: old.text, read: old.readText, changed: text, result: input }, assigned);
   return { value, text: await readableText(definition, encoded, merged) };
 }
 

@@ -21,7 +21,7 @@ import type { Scope } from './scope.ts';
 import { holdRecord, inWriteTurn } from './write-turns.ts';
 import type { RecordCondition, RecordOptions, Records, UpdateOptions } from './types.ts';
 import { checkFunctionOptions, givenFields, withFields, type Fields } from './update-fields.ts';
-import { encodeUpdate, oldRecordOf, type OldRecord } from './updated-record.ts';
+import { argumentOf, encodeUpdate, oldRecordOf, type OldRecord } from './updated-record.ts';
 import { checkVersion } from './versions.ts';
 
 type RecordWrites<Input, Value> = Pick<
@@ -233,7 +233,7 @@ async function updateRecord<Value>(
     checkVersion(key, stored, ifMatch);
     if (stored === undefined && create === undefined) return {};
     const old = stored === undefined ? undefined : await oldOf(stored);
-    const input = old === undefined ? create?.() : change(old.value);
+    const input = old === undefined ? create?.() : change(fields === undefined ? argumentOf(old) : old.value);
     if (!isThenable(input)) return { result: await write(stored, old, input) };
     const writing = deadline
       .wait(Promise.resolve(input))

@@ -145,32 +145,90 @@ describe('a nested field that the schema does not know', () => {
   const admin = { ...ada, admin: true };
   const paris = { city: 'Paris', country: 'FR', geo: [49, 2] };
 
-  describe.each<[string, object, Value]>([
-    ['members.0.admin', { members: [admin] }, { members: [eve] }],
-    ['members.0.admin', { members: [admin] }, { members: [{ ...ada, team: 'blue' }] }],
-    ['members.0.admin', { members: [admin, ada] }, { members: [ada] }],
-    ['address.geo', { address: paris }, { address: { city: 'Lima', country: 'PE' } }],
-    ['address.geo', { address: paris }, { address: { city: 'Lyon', country: 'FR' } }],
+  describe.each<[string, object, Value, object]>([
     [
-      'owner.rights.admin',
-      { owner: { user: 'ada', rights: { read: true, admin: true } } },
-      { owner: { user: 'eve', rights: { read: true } } },
+      'an object',
+      { address: paris },
+      { address: { city: 'Lyon', country: 'FR' } },
+      { address: { ...paris, city: 'Lyon' } },
     ],
-  ])('%s (case %#)', (path, stored, fields) => {
-    it('is replaced with the field that is passed', async () => {
+    [
+      'an object within another',
+      { owner: { user: 'ada', since: 1, rights: { read: true, admin: true } } },
+      { owner: { user: 'eve', rights: { read: false } } },
+      { owner: { user: 'eve', since: 1, rights: { read: false, admin: true } } },
+    ],
+    [
+      'an element with the same id',
+      {
+        members: [
+          { ...admin, id: 1 },
+          { ...eve, id: 2, x: 1 },
+        ],
+      },
+      {
+        members: [
+          { ...eve, id: 3 },
+          { ...ada, team: 'blue', id: 1 },
+        ],
+      },
+      {
+        members: [
+          { ...eve, id: 3 },
+          { ...admin, team: 'blue', id: 1 },
+        ],
+      },
+    ],
+    ['no element that replaces its own', { members: [admin] }, { members: [eve] }, { members: [eve] }],
+    ['no element that only looks like its own', { members: [admin, ada] }, { members: [ada] }, { members: [ada] }],
+  ])('stays in %s', (_, stored, fields, expected) => {
+    it.each(['fields', 'a function'])('with %s', async (form) => {
       const users = await usersWith(schema, JSON.stringify(stored));
-      await users.update('a', fields as never);
-      expect(await storedText()).toBe(JSON.stringify(fields));
-    });
-
-    it('refuses a function, which may have edited or replaced its object', async () => {
-      const users = await usersWith(schema, JSON.stringify(stored));
-      await expect(users.update('a', (old) => ({ ...old, ...fields }))).rejects.toMatchObject(refusal(path));
-      expect(await storedText()).toBe(JSON.stringify(stored));
+      await users.update('a', form === 'fields' ? (fields as never) : (old) => ({ ...old, ...fields }));
+      expect(JSON.parse((await storedText())!)).toEqual(expected);
     });
   });
 
-  it('is kept by a function once the schema passes it through, as the refusal advises', async () => {
+  it('follows an element that a function copies or changes, at any depth', async () => {
+    const cell = z.object({ n: z.number(), at: z.object({ x: z.number() }) }).readonly();
+    const sheets = z.object({ sheets: z.array(z.object({ name: z.string(), rows: z.array(z.array(cell)) })) });
+    const cellOf = (n: number, x = n) => ({ n, at: { x, y: n }, note: n });
+    const users = await usersWith(
+      sheets,
+      JSON.stringify({ sheets: [{ name: 'a', color: 1, rows: [[cellOf(1), cellOf(2), cellOf(3)]] }] }),
+    );
+    await users.update('a', (old) => {
+      const sheet = old.sheets[0]!;
+      sheet.name = 'b';
+      sheet.rows = sheet.rows.map((row) =>
+        row
+          .slice(1)
+          .map((each) => ({ ...each, at: { x: 0 } }))
+          .toReversed(),
+      );
+      return old;
+    });
+    expect(JSON.parse((await storedText())!)).toEqual({
+      sheets: [{ name: 'b', color: 1, rows: [[cellOf(3, 0), cellOf(2, 0)]] }],
+    });
+  });
+
+  it('stays with its element if the schema sorts the array', async () => {
+    const members = z
+      .array(member)
+      .transform((all) => all.toSorted((one, other) => one.user.localeCompare(other.user)));
+    const users = await usersWith(z.object({ members }), JSON.stringify({ members: [{ ...eve, admin: true }] }));
+    await users.update('a', (old) => ({ members: [...old.members, ada] }));
+    expect(JSON.parse((await storedText())!)).toEqual({ members: [ada, { ...eve, admin: true }] });
+  });
+
+  it('stays with the one of two equal elements that a function keeps', async () => {
+    const users = await usersWith(schema, JSON.stringify({ members: [ada, admin] }));
+    await users.update('a', ({ members }) => ({ members: [{ ...ada }, members![1]!, { ...ada }].slice(1) }));
+    expect(JSON.parse((await storedText())!)).toEqual({ members: [admin, ada] });
+  });
+
+  it('is kept by a function if the schema passes it through', async () => {
     const loose = z.object({ members: z.array(member.loose()) });
     const users = await usersWith(loose, JSON.stringify({ members: [admin] }));
     await users.update('a', ({ members }) => ({ members: members.map((each) => ({ ...each, team: 'blue' })) }));
@@ -186,16 +244,17 @@ describe('a nested field that the schema does not know', () => {
   it('includes an element that the schema drops', async () => {
     const tags = z.array(z.string()).transform((all) => all.filter((tag) => tag !== 'newer'));
     const users = await usersWith(z.object({ tags }), '{"tags":["a","newer"]}');
-    await expect(users.update('a', (old) => ({ tags: [...old.tags, 'b'] }))).rejects.toMatchObject(refusal('tags.1'));
+    await users.update('a', (old) => ({ tags: [...old.tags, 'b'] }));
+    expect(await storedText()).toBe('{"tags":["a","b","newer"]}');
   });
 
-  it('includes the digits of an integer that a changed element would lose', async () => {
+  it('includes the digits of an integer in a changed element', async () => {
     const users = await usersWith(schema, '{"members":[{"user":"ada","team":"red","id":1234567890123456789}]}');
-    const updating = users.update('a', (old) => {
+    await users.update('a', (old) => {
       old.members![0]!.team = 'blue';
       return old;
     });
-    await expect(updating).rejects.toMatchObject(refusal('members.0.id'));
+    expect(await storedText()).toBe('{"members":[{"user":"ada","team":"blue","id":1234567890123456789}]}');
   });
 });
 
