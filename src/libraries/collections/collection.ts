@@ -7,6 +7,7 @@ import { asWholeCalls } from '../common/whole-calls.ts';
 import { builtCheck } from './build-state.ts';
 import { buildIndexes, dropIndex, repairIndexes } from './build.ts';
 import { bulkWrites, clear } from './bulk.ts';
+import { indexedField } from './declared-fields.ts';
 import type { CollectionDefinition } from './definition.ts';
 import { indexListOf } from './index-list.ts';
 import { indexKeys, recordKeys, type IndexKeys } from './layout.ts';
@@ -53,6 +54,7 @@ export function collection<Input, Value, const Indexes extends IndexDefinitions<
   checkCollection(options);
   const declared = Object.entries<IndexDefinition>(options.indexes ?? {});
   const indexes = declared.map(([indexName, index]) => checkedIndex(name, indexName, index));
+  for (const index of indexes) checkFields(options.schema, index);
   const definition = {
     store,
     name,
@@ -92,6 +94,16 @@ export function collection<Input, Value, const Indexes extends IndexDefinitions<
 function checkedIndex(collectionName: string, indexName: string, index: IndexDefinition): IndexKeys {
   checkIndex(index);
   return indexKeys(collectionName, indexName, index);
+}
+
+/** Such an index would stay empty, so it would find nothing, and admit every duplicate. */
+function checkFields(schema: Schema, { name, fields }: IndexKeys): void {
+  const missing = fields.find((field) => indexedField(schema, field).isRuledOut);
+  if (missing === undefined) return;
+  throw invalidArgument(
+    `The schema has no field ${JSON.stringify(missing)}, which the index "${name}" names. ` +
+      'Correct the name, or add the field to the schema.',
+  );
 }
 
 /** The calls that are the same inside and outside a transaction. */

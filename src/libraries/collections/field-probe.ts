@@ -80,12 +80,6 @@ export async function maybeStoredValue(probe: FieldProbe, value: unknown): Promi
   return maybePartOf(await maybeOutput(probe, `x1${String(value)}`)) === part ? undefined : output;
 }
 
-/** Whether the schema accepts even a value that no index can hold, and so says nothing about the field's type. */
-export async function isUntyped(probe: FieldProbe): Promise<boolean> {
-  const output = await maybeOutput(probe, {});
-  return output !== undefined && maybePartOf(output) === undefined;
-}
-
 async function maybeOutput({ definition, index, sample, at }: FieldProbe, value: unknown): Promise<unknown> {
   if (sample.json === undefined) return undefined;
   const text = JSON.stringify(withValue(sample.json, index.fields[at] as string, value));

@@ -170,7 +170,9 @@ function selectEntries(index: Pick<IndexKeys, 'name' | 'fields' | 'prefix'>, que
   // No entry has such a long value, or starts with the terminator.
   if (Buffer.byteLength(head) > entryBytesMax) return { range: { prefix: prefix + terminator }, nextField };
   // An open range ends where the type of its bound does.
-  const type = given === undefined ? '' : typeOfPart(partOf(given));
+  const bounds = [query.gt, query.gte, query.lt, query.lte].filter((bound) => bound !== undefined);
+  const types = new Set(bounds.map((bound) => typeOfPart(partOf(bound))));
+  const type = types.size === 1 ? [...types].join() : '';
   return { range: boundedRange(head, query, partOf, type), nextField };
 }
 

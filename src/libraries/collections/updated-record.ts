@@ -8,7 +8,7 @@ import { fieldValues } from './fields.ts';
 import type { IndexKeys } from './layout.ts';
 import { membersOf, mergeRecord, objectText, withOrigins } from './merge.ts';
 import { isPlainData } from './plain-data.ts';
-import { checkFields, checkResult, type Fields } from './update-fields.ts';
+import { checkResult, type Fields } from './update-fields.ts';
 
 export interface OldRecord<Value> extends StoredRecord {
   readonly value: Value;
@@ -47,8 +47,7 @@ export async function encodeUpdate<Value>(
   const mayHaveMarks = fields === undefined && old.text !== old.readText && isPlainData(input);
   const encoded = await encode(definition.schema, key, mayHaveMarks ? structuredClone(input) : input);
   const { value, text } = encoded;
-  if (fields === undefined) await checkResult(definition, input, old.readText);
-  else await checkFields(definition, fields, { old: old.value, value });
+  if (fields === undefined) checkResult(definition.schema, input, old.readText);
 
   // A record that an index cannot take stays writable in its other fields.
   const issues = definition.indexes.flatMap((index) => {

@@ -3,8 +3,9 @@
  * records, so it cannot keep the transaction's turn while it runs. It holds only its own record.
  */
 import type { Tx } from '../../client/connect.ts';
-import { invalidArgument, hasCode } from '../../client/flotilla-error.ts';
+import { hasCode } from '../../client/flotilla-error.ts';
 import { Deadline } from '../common/deadline.ts';
+import { refusal } from '../common/errors.ts';
 import { inOrderUntil } from '../common/in-order.ts';
 
 export interface WriteTurn {
@@ -49,8 +50,8 @@ export function holdRecord(tx: Tx, key: string, work: Promise<unknown>): void {
 
 /** The wait is bounded, because the function that holds the record may be waiting for this very write. */
 async function waitForRelease(released: Promise<unknown>, key: string, deadline: Deadline): Promise<void> {
-  const detail = `An update of ${JSON.stringify(key)} has not returned. Its function must not write its own record.`;
+  const detail = `An update of ${JSON.stringify(key)} has not returned in time. Its function must not write its own record.`;
   await deadline.wait(released).catch((error: unknown) => {
-    throw hasCode(error, 'deadline_exceeded') ? invalidArgument(detail) : error;
+    throw hasCode(error, 'deadline_exceeded') ? refusal(error.code, detail, { retryable: true }) : error;
   });
 }

@@ -94,7 +94,7 @@ export function recordWrites<Input, Value>(
     set: (id, input, options = {}) => put('set', id, input, options),
     async update(id: string, given: unknown, options: UpdateOptions = {}) {
       const deadline = new Deadline(updateCall(options));
-      const fields = typeof given === 'function' ? undefined : givenFields(given, options);
+      const fields = typeof given === 'function' ? undefined : givenFields(definition.schema, given, options);
       if (fields === undefined) checkFunctionOptions(options);
       const change =
         fields === undefined ? (given as (old: Value) => unknown) : (old: Value) => withFields(old, fields, options);

@@ -250,7 +250,10 @@ describe('a build finishes', () => {
 
   it('without erasing an indexed field that the schema does not know', async () => {
     await plain.insert('ada', { email: 'a', team: 'red' });
-    const options = { schema: z.object({ email: z.string() }), indexes: { team: indexes.team } };
+    const options = {
+      schema: z.object({ email: z.string() }).transform((user) => user),
+      indexes: { team: indexes.team },
+    };
     await collection(store, 'users', options as never).buildIndexes();
     expect(await plain.get('ada')).toEqual({ email: 'a', team: 'red' });
   });

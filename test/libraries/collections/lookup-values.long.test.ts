@@ -54,12 +54,14 @@ const user = (name: string, age: number, joined: string) => ({
 });
 
 let users: ReturnType<typeof usersOf>;
+let empty: typeof users;
 const by = (name: IndexName) => users.by(name as 'email');
 
 describe('a lookup', () => {
   beforeAll(async () => {
     users = usersOf(root);
-    await users.buildIndexes();
+    empty = usersOf(root.namespace('empty/'));
+    await Promise.all([users.buildIndexes(), empty.buildIndexes()]);
     await users.insert('ada', user('ada', 36, '2024-01-01T10:00:00Z'));
     await users.insert('bob', user('bob', 9, '2024-01-01T12:00:00Z'));
   });
@@ -70,21 +72,20 @@ describe('a lookup', () => {
     ['age', { startsWith: '3' }, 'holds numbers in age'],
     ['age', { lt: new Date() }, 'holds numbers in age'],
     ['age', { gte: 18, lte: '20' }, 'holds numbers in age'],
-    ['code', { gte: 18, lte: '20' }, 'one type'],
     ['planAge', { equals: 'free', gt: '1' }, 'holds numbers in age'],
     ['planAge', { equals: ['free', '9'] }, 'holds numbers in age'],
     ['active', { equals: 'true' }, 'holds booleans in active'],
     ['email', { gt: 5 }, 'holds strings in email'],
-    ['untyped', { gte: '18' }, 'holds numbers in untyped'],
     ['joined', { gte: 0 }, 'holds dates in joined'],
     ['joined', { gte: '01/02/2024' }, 'holds dates in joined'],
     ['joined', { gte: '2024-01-01T11:00' }, 'holds dates in joined'],
     ['joined', { gte: '2024-02-30' }, 'holds dates in joined'],
-  ])('by %s refuses %j, every time', async (name, query, text) => {
+  ])('by %s refuses %j, whatever the index holds', async (name, query, text) => {
     const refused = { code: 'invalid_argument', message: expect.stringContaining(text) as string };
     await expect(all(by(name).list(query))).rejects.toMatchObject(refused);
     await expect(by(name).page(query)).rejects.toMatchObject(refused);
     await expect(by(name).count(query)).rejects.toMatchObject(refused);
+    await expect(empty.by(name as 'email').count(query)).rejects.toMatchObject(refused);
   });
 
   it.each<[IndexName, object, string[]]>([
@@ -99,6 +100,8 @@ describe('a lookup', () => {
     ['joined', { gte: '2024', lt: '2024-01-02' }, ['ada', 'bob']],
     ['joined', { startsWith: '2024-01-01T1' }, ['ada', 'bob']],
     ['code', { gte: 'a' }, []],
+    ['code', { gte: 18, lte: '20' }, ['ada']],
+    ['untyped', { gte: '18' }, []],
     ['untyped', { equals: 'a' }, []],
     // The schema would give these a value that does not depend on them.
     ['plan', { equals: 'unknown' }, []],

@@ -85,7 +85,10 @@ it('writes none of the records while the function of an update holds one of them
   await store.transaction(async (tx) => {
     const release = gate();
     const updating = users.in(tx).update('d', (old) => release.opened.then(() => old));
-    await expect(users.in(tx).deleteMany(['b', 'd'], { timeoutMs: 20 })).rejects.toThrow('has not returned');
+    await expect(users.in(tx).deleteMany(['b', 'd'], { timeoutMs: 20 })).rejects.toMatchObject({
+      code: 'deadline_exceeded',
+      message: expect.stringContaining('has not returned') as string,
+    });
     release.open();
     await updating;
   });

@@ -52,14 +52,13 @@ describe('a field that is undefined', () => {
     expect(await storedText()).toBe('{"name":"Ada","plan":"free"}');
   });
 
-  it('follows the same rules in a nested object, if the record has a value there', async () => {
+  it('is absent from a nested object, like one that is omitted, unless it is kept on request', async () => {
     const address = z.object({ city: z.string(), country: z.string().default('US'), zip: z.string().optional() });
     const users = await usersWith(z.object({ address }), '{"address":{"city":"Cusco","country":"PE"}}');
     const fields = { address: { city: 'Lima', country: undefined } };
-    await expect(users.update('a', fields)).rejects.toMatchObject(refusal('"address.country" is undefined'));
     await users.update('a', fields, { undefinedFields: 'keep' });
     expect(await storedText()).toBe('{"address":{"city":"Lima","country":"PE"}}');
-    await users.update('a', fields, { undefinedFields: 'remove' });
+    await users.update('a', fields);
     expect(await storedText()).toBe('{"address":{"city":"Lima","country":"US"}}');
     await users.update('a', { address: { city: 'Rome', country: 'IT', zip: undefined } });
     expect(await storedText()).toBe('{"address":{"city":"Rome","country":"IT"}}');
@@ -267,7 +266,9 @@ describe('a name that is not a field', () => {
     async (fields) => {
       for (const schema of [z.object(shape), z.looseObject(shape)]) {
         const users = await usersWith(schema, text);
-        await expect(users.update('a', fields as never)).rejects.toMatchObject(refusal('pass a function'));
+        for (const id of ['a', 'missing']) {
+          await expect(users.update(id, fields as never)).rejects.toMatchObject(refusal('pass a function'));
+        }
         await expect(users.update('a', (old) => ({ ...old, ...fields }))).rejects.toMatchObject(refusal('is a path'));
         await expect(users.upsert('a', (old) => Object.assign(old!, fields))).rejects.toThrow('is a path');
         expect(await storedText()).toBe(text);
@@ -283,9 +284,10 @@ describe('a name that is not a field', () => {
     }
   });
 
-  it.each([{ nmae: 'Bob' }, { $set: { name: 'Bob' } }])('is refused if nothing remains of %j', async (fields) => {
+  it.each([{ nmae: 'Bob' }, { $set: { name: 'Bob' } }])('is stripped from %j', async (fields) => {
     const users = await usersWith(z.object(shape), text);
-    await expect(users.update('a', fields as never)).rejects.toMatchObject(refusal('has no field'));
+    await users.update('a', fields as never);
+    expect(await storedText()).toBe(text);
   });
 
   it('is stripped beside a field, as the schema asks', async () => {
