@@ -14,7 +14,7 @@ import { duplicateValue } from './change.ts';
 import type { CollectionDefinition } from './definition.ts';
 import { entryExpiry, entryGraceMs } from './expiry.ts';
 import { afterTerminator } from './key-parts.ts';
-import { compareKeys, type IndexKeys } from './layout.ts';
+import { compareKeys, keptEntries, type IndexKeys } from './layout.ts';
 import { recordsOfEntries } from './sweep.ts';
 
 export interface BuildStep {
@@ -23,6 +23,8 @@ export interface BuildStep {
   readonly call: CallOptions;
   /** The ETag of the build's key when the step began. */
   readonly etag: string;
+  /** The build adds partial entries too. */
+  readonly keepsAbsent: boolean;
   /** Receives the error of a record that cannot be indexed. It may throw it. */
   readonly report: (problem: FlotillaError) => void;
 }
@@ -88,9 +90,9 @@ export function duplicateIn(id: string, { detail, key, index }: FlotillaError): 
   });
 }
 
-function wantedEntriesOf({ definition, index }: BuildStep, record: ScanEntry): WantedEntry[] {
-  const id = definition.records.idOf(record.keyText);
-  return index.entriesOf(id, maybeJson(record.text())).map((key) => ({ key, id, record }));
+function wantedEntriesOf(step: BuildStep, record: ScanEntry): WantedEntry[] {
+  const id = step.definition.records.idOf(record.keyText);
+  return keptEntries(step.index.entriesOf(id, maybeJson(record.text())), step).map((key) => ({ key, id, record }));
 }
 
 /** A second claimant of a unique entry waits for a later group. */

@@ -1,11 +1,13 @@
 /** The key that says whether an index is built, and how far its build has come. Its JSON is a stored format. */
+import { randomUUID } from 'node:crypto';
 import { performance } from 'node:perf_hooks';
 import { sleep } from '../../base/real-timers.ts';
-import type { CallOptions, Entry, Store } from '../../client/connect.ts';
+import type { CallOptions, Entry } from '../../client/connect.ts';
 import { Deadline } from '../common/deadline.ts';
 import { refusal } from '../common/errors.ts';
 import { maybeJson } from '../common/json.ts';
 import { latest } from '../common/latest.ts';
+import { createCatalogIfEmpty, maybeChangeIndex, readIndex, type CollectionHome } from './catalog.ts';
 import type { CollectionDefinition } from './definition.ts';
 import { fieldValues, isAmbiguous, isNested } from './fields.ts';
 import { announcementMs } from './index-list.ts';
@@ -27,6 +29,8 @@ export interface BuildState {
   readonly arraySizes?: 'building' | 'built' | undefined;
   /** The same for a build of version 0.5. It matters only until `arraySizes` is `built`. */
   readonly ownFields?: 'building' | 'built' | undefined;
+  /** Only for several fields, and with a catalog: whether a build that adds partial entries has begun or finished. */
+  readonly absentFields?: 'building' | 'built' | undefined;
   /** Absent once the build has finished. */
   readonly position?: BuildPosition | undefined;
 }
@@ -34,6 +38,16 @@ export interface BuildState {
 export interface StoredBuild {
   readonly state: BuildState;
   readonly etag: string;
+  /** As in the writers' list. */
+  readonly listing: string;
+  /** Every writer keeps partial entries, and no build has begun to add those of the older records. */
+  readonly lacksAbsent: boolean;
+}
+
+/** What lookups may assume about a built index. */
+export interface BuiltIndex {
+  /** It has the records that lack a later field. */
+  readonly hasAbsent: boolean;
 }
 
 export const buildVersion = 2;
@@ -55,21 +69,37 @@ export function storedFormOf({ version: _, ...state }: BuildState): { value: str
 /**
  * Adds an index to the writers' list if it is missing, and returns once every writer maintains it. Only a process that has waited
  * here gives the build a position, and it compares the returned ETag. So a state with a position needs no further wait.
+ * The same holds for `absentFields`. Once the build has finished, the next call notes that in the catalog.
  */
-export async function announce(store: Store, index: IndexKeys, call: CallOptions): Promise<StoredBuild> {
-  const key = index.buildKey;
-  let stored = await store.get(key, call);
-  while (stored === undefined) {
-    const then = [{ op: 'put', key, ...storedFormOf({ built: false }) } as const];
-    await store.txn({ compare: [{ key, etag: null }], then }, call);
-    stored = await store.get(key, call);
+export async function announce(home: CollectionHome, index: IndexKeys, call: CallOptions): Promise<StoredBuild> {
+  for (;;) {
+    const stored = await readIndex(home, index, call);
+    const { build, catalog, item } = stored;
+    // A key that the catalog lacks is from a builder of 0.9. The writers have not maintained that index, so it starts over.
+    if (build === undefined || (catalog !== undefined && item === undefined)) {
+      if (catalog === undefined) await createCatalogIfEmpty(home, call);
+      const writes = [{ op: 'put', key: index.buildKey, ...storedFormOf({ built: false }) } as const];
+      await maybeChangeIndex(home, index, stored, { item: { id: randomUUID(), built: false }, writes }, call);
+      continue;
+    }
+    const state = buildStateOf(build);
+    const lacksAbsent = catalog !== undefined && index.fields.length > 1 && state.absentFields === undefined;
+    if (lacksAbsent || (!state.built && state.position === undefined)) {
+      // The timeout of a build applies to each of its requests.
+      await new Deadline({ ...call, timeoutMs: Infinity }).wait(sleep(announcementMs));
+    }
+    if (item?.built === false && isFinished(state)) {
+      if (!(await maybeChangeIndex(home, index, stored, { item: { ...item, built: true }, writes: [] }, call)))
+        continue;
+    }
+    return { state, etag: build.etag, listing: item?.id ?? build.etag, lacksAbsent };
   }
-  const state = buildStateOf(stored);
-  if (!state.built && state.position === undefined) {
-    // The timeout of a build applies to each of its requests.
-    await new Deadline({ ...call, timeoutMs: Infinity }).wait(sleep(announcementMs));
-  }
-  return { state, etag: stored.etag };
+}
+
+/** Takes an index off the writers' list. */
+export async function withdraw(home: CollectionHome, index: IndexKeys, call: CallOptions): Promise<void> {
+  const change = { item: undefined, writes: [{ op: 'delete', key: index.buildKey } as const] };
+  for (;;) if (await maybeChangeIndex(home, index, await readIndex(home, index, call), change, call)) return;
 }
 
 export function isFinished({ built, version, position }: BuildState): boolean {
@@ -116,8 +146,12 @@ export async function isUsable(
 }
 
 /** Returns a function that fails with `index_not_built` unless the index is complete. */
-export function builtCheck(definition: CollectionDefinition, index: IndexKeys): (call: CallOptions) => Promise<void> {
+export function builtCheck(
+  definition: CollectionDefinition,
+  index: IndexKeys,
+): (call: CallOptions) => Promise<BuiltIndex> {
   let trustedUntilMs = 0;
+  let built: BuiltIndex = { hasAbsent: false };
   let usableEtag: string | undefined;
 
   async function isBuilt(call: CallOptions): Promise<boolean> {
@@ -128,17 +162,19 @@ export function builtCheck(definition: CollectionDefinition, index: IndexKeys): 
     if (!(await isUsable(definition, index, state, call))) return false;
     if (await new Deadline(call).wait(wasMisread(definition, index, state, stored.etag))) return false;
     usableEtag = stored.etag;
+    built = { hasAbsent: state.absentFields === 'built' };
     return true;
   }
 
   return async (call) => {
     const nowMs = performance.now();
-    if (nowMs < trustedUntilMs) return;
+    if (nowMs < trustedUntilMs) return built;
     // A caller's transaction would lock the key.
     if (!(await definition.store.outsideTransaction(() => isBuilt(call)))) {
       const detail = `The index "${index.name}" is not built. Call buildIndexes().`;
       throw refusal('index_not_built', detail, { index: index.name });
     }
     trustedUntilMs = nowMs + builtTrustMs;
+    return built;
   };
 }

@@ -8,7 +8,7 @@
  * starts, so the second pass sees every such entry and deletes it. No writer's commit compares the build's key.
  */
 import { sleep } from '../../base/real-timers.ts';
-import type { CallOptions, Store } from '../../client/connect.ts';
+import type { CallOptions } from '../../client/connect.ts';
 import type { FlotillaError } from '../../client/flotilla-error.ts';
 import { flexibleSize } from '../../client/library-hooks.ts';
 import { latest } from '../common/latest.ts';
@@ -21,10 +21,12 @@ import {
   isOutdated,
   isUsable,
   storedFormOf,
+  withdraw,
   type BuildPosition,
   type BuildState,
   type StoredBuild,
 } from './build-state.ts';
+import { createCatalog, type CollectionHome } from './catalog.ts';
 import { allOf } from './change.ts';
 import type { CollectionDefinition } from './definition.ts';
 import { GroupPace } from './groups.ts';
@@ -44,6 +46,12 @@ const recordsPerStepMax = 200;
 
 export async function buildIndexes(definition: CollectionDefinition, call: CallOptions): Promise<void> {
   await buildAll(definition, call, (build) => build.maybeBegin());
+}
+
+/** Changes a collection of 0.9 over to a catalog. The builds then add the entries of records that lack a later field. */
+export async function upgradeIndexes(definition: CollectionDefinition, call: CallOptions): Promise<void> {
+  await createCatalog(definition, call);
+  await buildIndexes(definition, call);
 }
 
 export async function repairIndexes(
@@ -67,13 +75,13 @@ async function buildAll(
   return { repaired: findings.repaired };
 }
 
-export async function dropIndex(store: Store, index: IndexKeys, call: CallOptions): Promise<void> {
-  await store.delete(index.buildKey, call);
+export async function dropIndex(home: CollectionHome, index: IndexKeys, call: CallOptions): Promise<void> {
+  await withdraw(home, index, call);
   // This also outlasts the writers' lists, so none of them still adds entries or refuses a duplicate.
   await sleep(builtTrustMs);
-  await store.deletePrefix(index.prefix, call);
+  await home.store.deletePrefix(index.prefix, call);
   // A build that started meanwhile may have lost entries.
-  await store.delete(index.buildKey, call);
+  await withdraw(home, index, call);
 }
 
 class IndexBuild {
@@ -94,8 +102,8 @@ class IndexBuild {
   /** Moves the build to its first record, even if the index has been built. */
   async restart(): Promise<void> {
     for (;;) {
-      const { state, etag } = await this.#load();
-      if (await this.#maybeSave(await this.#firstState(state), etag)) return;
+      const stored = await this.#load();
+      if (await this.#maybeSave(await this.#firstState(stored), stored.etag)) return;
     }
   }
 
@@ -117,17 +125,25 @@ class IndexBuild {
     for (;;) {
       const stored = await this.#load();
       const { state, etag } = stored;
-      const isCurrent = !isOutdated(this.#index, state);
+      const isCurrent = !isOutdated(this.#index, state) && !stored.lacksAbsent;
       if (isCurrent && isFinished(state)) return undefined;
       if (isCurrent && state.position !== undefined) return { ...stored, position: state.position };
-      await this.#maybeSave(await this.#firstState(state), etag);
+      await this.#maybeSave(await this.#firstState(stored), etag);
     }
   }
 
-  async #firstState(state: BuildState): Promise<BuildState> {
+  async #firstState({ state, lacksAbsent }: StoredBuild): Promise<BuildState> {
     const built = await isUsable(this.#definition, this.#index, state, this.#call);
     const arraySizes = isOutdated(this.#index, state) ? 'building' : state.arraySizes;
-    return { built, version: buildVersion, ownFields: state.ownFields, arraySizes, position: { pass: 'records' } };
+    const absentFields = lacksAbsent ? 'building' : state.absentFields;
+    return {
+      built,
+      version: buildVersion,
+      ownFields: state.ownFields,
+      arraySizes,
+      absentFields,
+      position: { pass: 'records' },
+    };
   }
 
   async #step(state: BuildState, { pass, after }: BuildPosition, etag: string): Promise<BuildState> {
@@ -136,6 +152,7 @@ class IndexBuild {
       index: this.#index,
       call: this.#call,
       etag,
+      keepsAbsent: state.absentFields !== undefined,
       report: (problem) => {
         if (!state.built) throw problem;
         this.#findings.firstProblem ??= problem;
@@ -145,7 +162,12 @@ class IndexBuild {
     const { deleted, last } = await sweepEntries(step, this.#entryPace, after);
     this.#findings.repaired += deleted;
     if (last !== undefined) return { ...state, position: { pass, after: last } };
-    return { built: true, version: buildVersion, arraySizes: state.arraySizes === undefined ? undefined : 'built' };
+    return {
+      built: true,
+      version: buildVersion,
+      arraySizes: state.arraySizes && 'built',
+      absentFields: state.absentFields && 'built',
+    };
   }
 
   async #visitRecords(step: BuildStep, after: string | undefined): Promise<BuildPosition> {
@@ -163,7 +185,7 @@ class IndexBuild {
   }
 
   #load(): Promise<StoredBuild> {
-    return announce(this.#definition.store, this.#index, this.#call);
+    return announce(this.#definition, this.#index, this.#call);
   }
 
   async #maybeSave(state: BuildState, etag: string): Promise<boolean> {

@@ -11,7 +11,7 @@ import { maybeJson } from '../common/json.ts';
 import type { CollectionDefinition, StoredRecord } from './definition.ts';
 import type { DraftWrite, EntryReader, SeenEntry, WriteDraft } from './draft.ts';
 import { entryTtlMs, ttlsOf } from './expiry.ts';
-import type { IndexKeys } from './layout.ts';
+import { isPartial, keptEntries, type IndexKeys } from './layout.ts';
 import { mayLackEntries, olderOwnerOf } from './older-owners.ts';
 
 export interface RecordChange {
@@ -74,17 +74,18 @@ export async function planChange(
   const keepsExpiry = ttlMs === 'keep' || (ttlMs === undefined && stored?.expiresAt === undefined);
 
   async function planIndex(index: IndexKeys): Promise<EntryChanges> {
-    const from = index.entriesOf(id, before);
-    const to = index.entriesOf(id, after);
+    const from = keptEntries(index.entriesOf(id, before), definition);
+    const to = keptEntries(index.entriesOf(id, after), definition);
     const added = keepsExpiry ? to.filter((entry) => !from.includes(entry)) : to;
     const removed = from.filter((entry) => !to.includes(entry));
     if (!index.unique) return { added, removed };
 
+    const claimed = added.filter((entry) => !isPartial(entry));
     const [owners, holders] = await Promise.all([
-      Promise.all(added.map((entry) => ownerOf(definition, reader, index, entry))),
-      Promise.all(removed.map((entry) => holderOf(reader, entry))),
+      Promise.all(claimed.map((entry) => ownerOf(definition, reader, index, entry))),
+      Promise.all(removed.map(async (entry) => (isPartial(entry) ? id : holderOf(reader, entry)))),
     ]);
-    for (const [at, entry] of added.entries()) {
+    for (const [at, entry] of claimed.entries()) {
       let owner = owners[at];
       if (owner === undefined && mayLackEntries(definition, index) && !from.includes(entry)) {
         owner = await olderOwnerOf(definition, reader, { index, entry, id });

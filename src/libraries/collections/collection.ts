@@ -5,7 +5,7 @@ import { checkOwner, plainCall } from '../common/arguments.ts';
 import { insideTransaction, outsideTransaction, readsInside, type WriteGuard } from '../common/transactions.ts';
 import { asWholeCalls } from '../common/whole-calls.ts';
 import { builtCheck } from './build-state.ts';
-import { buildIndexes, dropIndex, repairIndexes } from './build.ts';
+import { buildIndexes, dropIndex, repairIndexes, upgradeIndexes } from './build.ts';
 import { bulkWrites, clear } from './bulk.ts';
 import { indexedField } from './declared-fields.ts';
 import type { CollectionDefinition } from './definition.ts';
@@ -74,10 +74,11 @@ export function collection<Input, Value, const Indexes extends IndexDefinitions<
     }),
     ...outside<Pick<Calls, 'clear' | 'dropIndex'>>({
       clear: async (given = {}) => clear(definition, plainCall(given)),
-      dropIndex: async (index, given = {}) => dropIndex(store, checkedIndex(name, '', index), plainCall(given)),
+      dropIndex: async (index, given = {}) => dropIndex(definition, checkedIndex(name, '', index), plainCall(given)),
     }),
-    ...asWholeCalls<Pick<Calls, 'buildIndexes' | 'repairIndexes'>>(store, {
+    ...asWholeCalls<Pick<Calls, 'buildIndexes' | 'repairIndexes' | 'upgradeIndexes'>>(store, {
       buildIndexes: async (given = {}) => buildIndexes(definition, plainCall(given)),
+      upgradeIndexes: async (given = {}) => upgradeIndexes(definition, plainCall(given)),
       repairIndexes: async (given = {}) => repairIndexes(definition, plainCall(given)),
     }),
     in(tx) {

@@ -12,7 +12,7 @@ import { errorMessage } from '../../base/errors.ts';
 import type { Tx } from '../../client/connect.ts';
 import { libraryHooks, type CommitGuard, type TxHooks } from '../../client/library-hooks.ts';
 import { draftChange, planChange, type RecordChange } from './change.ts';
-import { unknownIndexes, withListedIndexes, type CollectionDefinition } from './definition.ts';
+import { missedIndexes, withListedIndexes, type CollectionDefinition } from './definition.ts';
 import { WriteDraft } from './draft.ts';
 import { entryTtlMs, ttlsOf } from './expiry.ts';
 import { listAgeMsMax, type IndexList } from './index-list.ts';
@@ -33,6 +33,7 @@ export async function draftGuardedChange(
 ): Promise<void> {
   const { indexList } = declared;
   if (indexList.requestedAtMs === -Infinity) await indexList.maybeRefresh(declared, listAgeMsMax.start);
+  if (change.text !== undefined) await indexList.maybeCreateCatalog(declared);
   const definition = withListedIndexes(declared);
   await draftChange(definition, draft, change);
   draft.onApplied(() => guardOf(draft.tx, definition).changes.push({ definition, change }));
@@ -79,7 +80,7 @@ export class IndexGuard implements CommitGuard {
   }
 
   #isComplete(): boolean {
-    return this.changes.every(({ definition }) => unknownIndexes(definition).length === 0);
+    return this.changes.every(({ definition }) => missedIndexes(definition).length === 0);
   }
 
   /** The commit has been applied, so no error may reach the caller. */
@@ -87,9 +88,10 @@ export class IndexGuard implements CommitGuard {
     await reading?.catch(() => undefined);
     const { store, name } = this.#definition;
     for (const { definition, change } of this.changes) {
-      for (const index of unknownIndexes(definition)) {
+      for (const index of missedIndexes(definition)) {
         try {
-          const write = (tx: Tx): Promise<void> => rewriteEntries({ ...definition, indexes: [index] }, tx, change);
+          const write = (tx: Tx): Promise<void> =>
+            rewriteEntries({ ...withListedIndexes(definition), indexes: [index] }, tx, change);
           await store.outsideTransaction(() => store.transaction(write));
         } catch (error) {
           const problem = `The record ${JSON.stringify(change.id)} of ${name} was written while an index was added`;

@@ -55,6 +55,7 @@ export async function maybeCreate(
 /** It only reads. Undefined if two of the records need the same key, or an index has been added meanwhile. */
 async function maybePlan(declared: CollectionDefinition, records: readonly NewRecord[]): Promise<Creation | undefined> {
   await declared.indexList.maybeRefresh(declared, listAgeMsMax.start);
+  await declared.indexList.maybeCreateCatalog(declared);
   const definition = withListedIndexes(declared);
   const guard = new IndexGuard(definition);
   const absent: string[] = [];

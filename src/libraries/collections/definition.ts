@@ -17,6 +17,8 @@ export interface CollectionDefinition<Value = unknown> {
   readonly records: RecordKeys;
   readonly indexes: readonly IndexKeys[];
   readonly indexList: IndexList;
+  /** Writes maintain the entries of records that lack a later field of an index. See `catalog.ts`. */
+  readonly keepsAbsent?: boolean;
 }
 
 export interface StoredRecord {
@@ -76,14 +78,20 @@ export async function maybeItemOf<Value>(
   }
 }
 
-/** The definition, with the indexes of the cached list that it does not declare. */
+/** The definition that a write must follow, according to the cached list. */
 export function withListedIndexes<Value>(definition: CollectionDefinition<Value>): CollectionDefinition<Value> {
-  const more = unknownIndexes(definition);
-  return more.length === 0 ? definition : { ...definition, indexes: [...definition.indexes, ...more] };
+  const indexes = [...definition.indexes, ...unknownIndexes(definition)];
+  return { ...definition, indexes, keepsAbsent: definition.indexList.hasCatalog };
 }
 
-/** The indexes of the cached list that the definition lacks. */
-export function unknownIndexes({ indexes, indexList }: CollectionDefinition): IndexKeys[] {
+/** The indexes in which a write that has followed the definition may lack entries, according to the cached list. */
+export function missedIndexes(definition: CollectionDefinition): IndexKeys[] {
+  const isUpgraded = definition.indexList.hasCatalog && definition.keepsAbsent !== true;
+  const widened = isUpgraded ? definition.indexes.filter(({ fields }) => fields.length > 1) : [];
+  return [...widened, ...unknownIndexes(definition)];
+}
+
+function unknownIndexes({ indexes, indexList }: CollectionDefinition): IndexKeys[] {
   const isKnown = ({ index }: ListedIndex): boolean => indexes.some(({ buildKey }) => buildKey === index.buildKey);
   return indexList.indexes.filter((stored) => !isKnown(stored)).map(({ index }) => index);
 }

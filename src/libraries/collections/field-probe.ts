@@ -2,14 +2,16 @@
  * Asks a schema what it makes of a value in one indexed field. A Standard Schema tells neither its types nor its
  * transforms, and validates only whole records. So the value is put into a copy of a stored record, the sample.
  */
+import type { ScanEntry } from '../../client/connect.ts';
 import { maybeDecode } from '../common/codec.ts';
 import type { Deadline } from '../common/deadline.ts';
 import { maybeJson } from '../common/json.ts';
 import { latest } from '../common/latest.ts';
+import type { Schema } from '../common/schema.ts';
 import type { CollectionDefinition } from './definition.ts';
 import { fieldValues, withValue } from './fields.ts';
-import { maybePartOf, terminator } from './key-parts.ts';
-import type { IndexKeys } from './layout.ts';
+import { absentPart, maybePartOf, terminator } from './key-parts.ts';
+import { isPartial, type IndexKeys } from './layout.ts';
 import { perCollection } from './per-collection.ts';
 import { recordsOfEntries } from './sweep.ts';
 
@@ -54,17 +56,30 @@ async function readSample(
   index: IndexKeys,
   deadline: Deadline,
 ): Promise<Sample | undefined> {
-  const entries = await Array.fromAsync(
-    definition.store.scan({ ...deadline.rest(), ...latest, prefix: index.prefix, limit: candidatesMax }),
-  );
-  if (entries[0] === undefined) return undefined;
-  const parts = entries[0].keyText.slice(index.prefix.length).split(terminator);
-  const texts = (await recordsOfEntries(definition, entries, deadline.rest())).flatMap((record) => record?.text ?? []);
+  const { store, records, schema } = definition;
+  // Partial entries sort first, and show nothing about the fields that they lack.
+  const lastOf = (prefix: string): Promise<ScanEntry[]> =>
+    Array.fromAsync(store.scan({ ...deadline.rest(), ...latest, prefix, reverse: true, limit: candidatesMax }));
+  const entries = await lastOf(index.prefix);
+  // An index of 0.9 is also empty if all records lack a later field.
+  const found =
+    entries.length === 0 && index.fields.length > 1
+      ? (await lastOf(records.prefix)).map(({ text }) => text())
+      : (await recordsOfEntries(definition, entries, deadline.rest())).flatMap((record) => record?.text ?? []);
+  const candidates = found.flatMap((text) => {
+    const entry = index.entryOf('id', maybeJson(text));
+    return entry === undefined ? [] : [{ text, entry }];
+  });
   // Each probe validates the sample, so the smallest is best.
-  for (const text of texts.sort((one, other) => one.length - other.length)) {
-    if ((await maybeDecode(definition.schema, text)) !== undefined) return { parts, json: maybeJson(text) };
+  candidates.sort(
+    (one, other) =>
+      Number(isPartial(one.entry)) - Number(isPartial(other.entry)) || one.text.length - other.text.length,
+  );
+  const partsOf = (entry: string): string[] => entry.slice(index.prefix.length).split(terminator);
+  for (const { text, entry } of candidates) {
+    if ((await maybeDecode(schema, text)) !== undefined) return { parts: partsOf(entry), json: maybeJson(text) };
   }
-  return { parts, json: undefined };
+  return entries[0] && { parts: partsOf(entries[0].keyText), json: undefined };
 }
 
 /**
@@ -82,8 +97,17 @@ export async function maybeStoredValue(probe: FieldProbe, value: unknown): Promi
 
 async function maybeOutput({ definition, index, sample, at }: FieldProbe, value: unknown): Promise<unknown> {
   if (sample.json === undefined) return undefined;
-  const text = JSON.stringify(withValue(sample.json, index.fields[at] as string, value));
-  // A transform may throw for a value that no write would give it.
-  const record = await maybeDecode(definition.schema, text).catch(() => undefined);
+  const field = index.fields[at] as string;
+  let record = await maybeDecodeWith(definition.schema, sample.json, field, value);
+  // A sample that lacks the field does not show whether it is an array.
+  if (index.multiEntry && sample.parts[at] === absentPart) {
+    record ??= await maybeDecodeWith(definition.schema, sample.json, field, [value]);
+  }
   return [fieldValues(record, index)[at]].flat()[0];
+}
+
+/** The schema's output for a record with another value in one field. Undefined if the schema rejects it. */
+export function maybeDecodeWith(schema: Schema, json: unknown, field: string, value: unknown): Promise<unknown> {
+  // A transform may throw for a value that no write would give it.
+  return maybeDecode(schema, JSON.stringify(withValue(json, field, value))).catch(() => undefined);
 }

@@ -50,14 +50,13 @@ export function withFieldOf(source: unknown, target: unknown, field: string): un
   return withValueAt(source, target, stepsOf(source, field));
 }
 
-/** Returns a copy of the record with another value in a field that it has. An array there gets it as its only element. */
+/** Returns a copy of the record with another value in a field. An array there gets it as its only element. */
 export function withValue(record: unknown, field: string, value: unknown): unknown {
   function replaced(holder: unknown, steps: readonly string[]): unknown {
     const [step, ...rest] = steps;
     if (step === undefined) return Array.isArray(holder) ? [value] : value;
     if (Array.isArray(holder)) return holder.map((element) => replaced(element, steps));
-    const inner = ownValue(holder, step);
-    return inner === undefined ? holder : { ...(holder as object), [step]: replaced(inner, rest) };
+    return { ...(isObject(holder) && holder), [step]: replaced(ownValue(holder, step), rest) };
   }
   return replaced(record, stepsOf(record, field));
 }
@@ -98,7 +97,7 @@ function cannotNameField(array: readonly unknown[], step: string, isLast: boolea
   return elements.some(isPresent) && !elements.some(hasFields);
 }
 
-function isPresent(value: unknown): boolean {
+export function isPresent(value: unknown): boolean {
   return value !== undefined && value !== null;
 }
 

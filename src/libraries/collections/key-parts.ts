@@ -5,6 +5,8 @@ import { isoDate } from '../common/parse.ts';
 /** Ends each value. It sorts before every character of an escaped text, so a text sorts before its extensions. */
 export const terminator = '!';
 export const afterTerminator = '"';
+/** Stands for a field that is missing or null. It sorts before every value. */
+export const absentPart = 'a:';
 
 /**
  * Undefined if the value cannot be indexed. Byte order is value order within each type. UTF-8 has no lone surrogates,

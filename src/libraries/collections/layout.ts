@@ -7,8 +7,8 @@ import { unescape as unescapeField } from 'node:querystring';
 import { invalidArgument } from '../../client/flotilla-error.ts';
 import { checkedId } from '../common/arguments.ts';
 import type { Issues } from '../common/errors.ts';
-import { fieldValues } from './fields.ts';
-import { afterTerminator, escape, maybePartOf, terminator, typeOfPart, unescape } from './key-parts.ts';
+import { fieldValues, isPresent } from './fields.ts';
+import { absentPart, afterTerminator, escape, maybePartOf, terminator, typeOfPart, unescape } from './key-parts.ts';
 import type { IndexDefinition } from './types.ts';
 
 export type Query = { readonly [Name in 'equals' | 'gt' | 'gte' | 'lt' | 'lte' | 'startsWith']?: unknown };
@@ -28,6 +28,8 @@ export interface IndexSelection {
   readonly range: CollectionKeyRange;
   /** The field after those of `equals`, if there is one. */
   readonly nextField: string | undefined;
+  /** The fields that the lookup leaves open, except the first. It also selects the records that lack them. */
+  readonly openFields: readonly string[];
 }
 
 export interface IndexKeys {
@@ -37,16 +39,18 @@ export interface IndexKeys {
   readonly multiEntry: boolean;
   /** False for an index that this process knows only from the store. */
   readonly isDeclared: boolean;
+  /** Identifies the index within its collection, as in `unique/email`. */
+  readonly path: string;
   readonly prefix: string;
   /** Holds the progress of the index's build. */
   readonly buildKey: string;
-  /** The keys of a record's entries. It has none if it lacks a field, or has a value that cannot be indexed. */
+  /** The keys of a record's entries. It has none if it lacks the first field, or has a value that cannot be indexed. */
   readonly entriesOf: (id: string, json: unknown) => string[];
   /** The first of those keys. */
   readonly entryOf: (id: string, json: unknown) => string | undefined;
   /** The values from which one of the record's entries was made. */
   readonly valuesOf: (id: string, json: unknown, entry: string) => unknown[];
-  /** Objects to a record that has all the fields, but would be missing from the index. */
+  /** Objects to a record that has the first field, but would be missing from the index. */
   readonly issuesOf: (id: string, value: unknown) => Issues;
   readonly select: (query: Query) => IndexSelection;
   readonly rangeOf: (query: Query) => CollectionKeyRange;
@@ -83,14 +87,16 @@ export function indexKeys(collection: string, name: string, definition: IndexDef
   function rowsOf(json: unknown): unknown[][] {
     const values = fieldValues(json, { fields, multiEntry });
     const arrayAt = multiEntry ? values.findIndex((value) => Array.isArray(value)) : -1;
-    const rows = arrayAt === -1 ? [values] : (values[arrayAt] as unknown[]).map((each) => values.with(arrayAt, each));
-    return rows.filter((row) => row.every((value) => value !== undefined && value !== null));
+    if (arrayAt === -1) return isPresent(values[0]) ? [values] : [];
+    const elements = (values[arrayAt] as unknown[]).filter(isPresent);
+    const rows = (elements.length === 0 ? [undefined] : elements).map((each) => values.with(arrayAt, each));
+    return rows.filter(([first]) => isPresent(first));
   }
 
   function maybeKeyOf(id: string, row: readonly unknown[]): string | undefined {
-    const parts = row.map(maybePartOf);
+    const parts = row.map((value) => (isPresent(value) ? maybePartOf(value) : absentPart));
     if (parts.includes(undefined)) return undefined;
-    const key = prefix + parts.join(terminator) + terminator + (unique ? '' : escape(id));
+    const key = prefix + parts.join(terminator) + terminator + (unique && row.every(isPresent) ? '' : escape(id));
     return Buffer.byteLength(key) > entryBytesMax ? undefined : key;
   }
 
@@ -118,6 +124,7 @@ export function indexKeys(collection: string, name: string, definition: IndexDef
     unique,
     multiEntry,
     isDeclared: true,
+    path,
     prefix,
     buildKey: buildsPrefix(collection) + path,
     entriesOf,
@@ -127,6 +134,16 @@ export function indexKeys(collection: string, name: string, definition: IndexDef
     select,
     rangeOf: (query) => select(query).range,
   };
+}
+
+/** Whether the entry's record lacks a later field. Such a key ends in the id, so it is never a duplicate. */
+export function isPartial(entry: string): boolean {
+  return entry.includes(terminator + absentPart + terminator);
+}
+
+/** The entries that the store holds for a record. Partial ones exist only in a collection with a catalog. */
+export function keptEntries(entries: string[], { keepsAbsent }: { readonly keepsAbsent?: boolean }): string[] {
+  return keepsAbsent === true ? entries : entries.filter((entry) => !isPartial(entry));
 }
 
 export function buildsPrefix(collection: string): string {
@@ -166,14 +183,15 @@ function selectEntries(index: Pick<IndexKeys, 'name' | 'fields' | 'prefix'>, que
     throw invalidArgument(`The lookup has more values than the index "${name}" has fields.`);
   }
   const nextField = fields[equal.length];
+  const openFields = fields.slice(Math.max(1, valueCount));
   const head = prefix + equal.map((part) => part + terminator).join('');
   // No entry has such a long value, or starts with the terminator.
-  if (Buffer.byteLength(head) > entryBytesMax) return { range: { prefix: prefix + terminator }, nextField };
+  if (Buffer.byteLength(head) > entryBytesMax) return { range: { prefix: prefix + terminator }, nextField, openFields };
   // An open range ends where the type of its bound does.
   const bounds = [query.gt, query.gte, query.lt, query.lte].filter((bound) => bound !== undefined);
   const types = new Set(bounds.map((bound) => typeOfPart(partOf(bound))));
   const type = types.size === 1 ? [...types].join() : '';
-  return { range: boundedRange(head, query, partOf, type), nextField };
+  return { range: boundedRange(head, query, partOf, type), nextField, openFields };
 }
 
 /** The store orders keys by their bytes, and JavaScript orders some texts differently. */

@@ -17,20 +17,22 @@ import { hasCode, invalidArgument } from '../../client/flotilla-error.ts';
 import { flexibleSize } from '../../client/library-hooks.ts';
 import { maybeSnapshot, withSnapshot } from '../common/at-instant.ts';
 import { Deadline } from '../common/deadline.ts';
-import { maybeJson } from '../common/json.ts';
 import { latest } from '../common/latest.ts';
+import type { BuiltIndex } from './build-state.ts';
+import { indexedField } from './declared-fields.ts';
 import { maybeItemOf, type CollectionDefinition, type StoredRecord } from './definition.ts';
 import { withoutExpired } from './expiry.ts';
 import { isAmbiguous } from './fields.ts';
-import { compareKeys, isInRange, type IndexKeys, type CollectionKeyRange, type Query } from './layout.ts';
+import { type IndexKeys, type CollectionKeyRange, type Query } from './layout.ts';
 import { convertedQuery } from './lookup-values.ts';
 import { countCall, listCall, pageCall } from './options.ts';
+import { isSearchCursor, listedEntryOf, searchCount, searchPage, type RecordSearch } from './record-search.ts';
 import { snapshotReader, type CollectionReader, type Scope } from './scope.ts';
 import type { Item, Listings, ListOptions } from './types.ts';
 
 export interface Lookup {
   readonly index: IndexKeys;
-  readonly checkBuilt: (call: CallOptions) => Promise<void>;
+  readonly checkBuilt: (call: CallOptions) => Promise<BuiltIndex>;
 }
 
 interface ListedCollection<Value = unknown> {
@@ -49,6 +51,8 @@ interface Selection<Value = unknown> extends ListedCollection<Value> {
   readonly needsInstant: boolean;
   /** A record can have several entries in the range. */
   readonly mayRepeat: boolean;
+  /** Set if the lookup must read the records instead of the index. */
+  readonly search?: RecordSearch | undefined;
 }
 
 const recordsPerRead = 100;
@@ -86,7 +90,8 @@ export function listings<Value>(
 
     async count(options = {}) {
       const selection = await select(listed, options, countCall(options));
-      const { call, range, needsInstant } = selection;
+      const { call, range, needsInstant, search } = selection;
+      if (search !== undefined) return searchCount(search);
       if (lookup === undefined && !scope.isTransaction) {
         return definition.store.count({ ...range, ...call, ...(!needsInstant && latest) });
       }
@@ -103,7 +108,7 @@ export function listings<Value>(
 
 async function select<Value>(
   listed: ListedCollection<Value>,
-  query: Query & ListOptions,
+  query: Query & ListOptions & { readonly cursor?: unknown },
   call: CallOptions,
 ): Promise<Selection<Value>> {
   const { definition, scope, lookup } = listed;
@@ -114,11 +119,19 @@ async function select<Value>(
     return { ...common, range: definition.records.rangeOf(query), mayRepeat: false };
   }
   const { index } = lookup;
-  const { nextField } = index.select(query);
+  const { nextField, openFields } = index.select(query);
   const deadline = new Deadline(call);
-  await lookup.checkBuilt(call);
+  const { hasAbsent } = await lookup.checkBuilt(call);
   const range = index.rangeOf(await deadline.wait(convertedQuery(definition, index, query, deadline)));
-  return { ...common, range, mayRepeat: index.multiEntry && nextField !== undefined };
+  const mayOmit = !hasAbsent && openFields.some((field) => !indexedField(definition.schema, field).isRequired);
+  // Pages go on as they have begun, because neither way knows the cursors of the other.
+  const mustSearch = (query.cursor ?? '') === '' ? mayOmit : isSearchCursor(query.cursor);
+  const { store, records } = definition;
+  const all = { prefix: records.prefix };
+  const scan = (): AsyncIterable<ScanEntry> =>
+    needsInstant ? store.scan({ ...all, ...call }) : common.reader.scan(all);
+  const search = mustSearch ? { records, index, range, reverse: common.reverse, scan } : undefined;
+  return { ...common, range, search, mayRepeat: index.multiEntry && nextField !== undefined };
 }
 
 async function* listItems<Value>(selection: Selection<Value>, options: ListOptions): AsyncGenerator<Item<Value>, void> {
@@ -126,7 +139,8 @@ async function* listItems<Value>(selection: Selection<Value>, options: ListOptio
   const { limit = Infinity, onInvalid } = options;
   // If items may be skipped, the number of keys to read is unknown.
   const maySkip = lookup !== undefined || (onInvalid !== undefined && limit !== Infinity);
-  const short = needsInstant && maySkip ? await maybeListShort(selection, options) : undefined;
+  const searched = await maybeSearch(selection, onInvalid === undefined ? limit : Infinity);
+  const short = searched ?? (needsInstant && maySkip ? await maybeListShort(selection, options) : undefined);
   const needsSnapshot = needsInstant && lookup !== undefined && short === undefined;
   const snapshot = needsSnapshot ? await maybeSnapshot(definition.store, `${definition.name}/`, call) : undefined;
   let listed = 0;
@@ -165,6 +179,14 @@ async function* listItems<Value>(selection: Selection<Value>, options: ListOptio
     throw withoutLastKey(error);
   } finally {
     void snapshot?.release();
+  }
+}
+
+async function maybeSearch({ search }: Selection, limit: number): Promise<StoredRecord[] | undefined> {
+  try {
+    return search && (await searchPage(search, limit)).entries;
+  } catch (error) {
+    throw withoutLastKey(error);
   }
 }
 
@@ -211,7 +233,11 @@ async function readPage(
   { limit, cursor }: ListOptions & { readonly cursor?: string | null | undefined },
   deadline: Deadline,
 ): Promise<Page<StoredRecord>> {
-  const { definition, lookup, range, reverse, needsInstant } = selection;
+  const { definition, lookup, range, reverse, needsInstant, search } = selection;
+  if (search !== undefined) {
+    if (limit === 0) throw invalidArgument('The limit of a page must be at least 1.');
+    return deadline.wait(searchPage(search, limit ?? recordsPerRead, isSearchCursor(cursor) ? cursor : undefined));
+  }
   const { store } = definition;
   const size = limit === undefined ? { limit: recordsPerRead, ...flexibleSize } : { limit };
   const request = { ...range, ...size, reverse, cursor };
@@ -326,12 +352,6 @@ function grownSize(found: readonly StoredRecord[]): number {
   const characters = found.reduce((sum, { text }) => sum + text.length, 1);
   const fitting = Math.floor((found.length * grownCharactersMax) / characters);
   return Math.max(recordsPerRead, Math.min(fitting, grownRecordsMax));
-}
-
-/** A listing returns a record at the first of its entries that it meets. That needs no state, so it holds across pages. */
-function listedEntryOf(index: IndexKeys, { id, text }: StoredRecord, selection: Selection): string | undefined {
-  const entries = index.entriesOf(id, maybeJson(text)).filter((entry) => isInRange(selection.range, entry));
-  return entries.sort(compareKeys).at(selection.reverse ? -1 : 0);
 }
 
 async function* chunksOf(entries: AsyncIterable<ScanEntry>, size: () => number): AsyncGenerator<ScanEntry[]> {

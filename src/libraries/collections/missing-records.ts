@@ -7,7 +7,7 @@ import { maybeJson } from '../common/json.ts';
 import { latest } from '../common/latest.ts';
 import type { CollectionDefinition } from './definition.ts';
 import { omittedSizeOf } from './fields.ts';
-import type { IndexKeys } from './layout.ts';
+import { isPartial, type IndexKeys } from './layout.ts';
 
 interface SuspectIndex {
   readonly definition: CollectionDefinition;
@@ -62,7 +62,9 @@ async function search(suspect: SuspectIndex): Promise<boolean> {
     if (!records.isKey(record.keyText)) continue;
     const json = maybeJson(record.text());
     if (hadAllSizes && omittedSizeOf(json, index) !== undefined) return true;
-    for (const entry of index.entriesOf(records.idOf(record.keyText), json)) wanted.set(entry, record);
+    for (const entry of index.entriesOf(records.idOf(record.keyText), json)) {
+      if (!isPartial(entry)) wanted.set(entry, record);
+    }
   }
 
   return isExhausted() || isAnyMissing(store, wanted);

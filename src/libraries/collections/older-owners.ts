@@ -28,8 +28,8 @@ interface CensusPage {
 
 interface Census {
   readonly pages: Promise<CensusPage[]>;
-  /** When the index was known to be in the store, and the ETag of its build's key then. */
-  announced?: { readonly atMs: number; readonly etag: string };
+  /** When the index was known to be in the store, and its listing then. */
+  announced?: { readonly atMs: number; readonly listing: string };
   isFinished?: true;
 }
 
@@ -90,8 +90,8 @@ function censusOf(definition: CollectionDefinition, index: IndexKeys): Census {
   if (earlier !== undefined && !wasDropped(definition, index, earlier)) return earlier;
 
   async function take(): Promise<CensusPage[]> {
-    const { etag } = await announce(store, index, {});
-    census.announced = { atMs: performance.now(), etag };
+    const { listing } = await announce(definition, index, {});
+    census.announced = { atMs: performance.now(), listing };
     const pages = await readPages(definition, index);
     census.isFinished = true;
     return pages;
@@ -104,13 +104,13 @@ function censusOf(definition: CollectionDefinition, index: IndexKeys): Census {
 }
 
 /**
- * Writers stop maintaining an index that is dropped, which ends a census. A build changes the ETag too, so a drop goes
- * unnoticed if a new build is already running. That build then reports any duplicate.
+ * Writers stop maintaining an index that is dropped, which ends a census. Without a catalog, a build changes the listing
+ * too, so a drop goes unnoticed if a new build is already running. That build then reports any duplicate.
  */
 function wasDropped({ indexList }: CollectionDefinition, index: IndexKeys, { announced }: Census): boolean {
   if (announced === undefined || indexList.requestedAtMs < announced.atMs) return false;
   const stored = indexList.find(index);
-  return stored === undefined || (stored.etag !== announced.etag && stored.state.position === undefined);
+  return stored === undefined || (stored.listing !== announced.listing && stored.state.position === undefined);
 }
 
 async function readPages({ store, records }: CollectionDefinition, index: IndexKeys): Promise<CensusPage[]> {

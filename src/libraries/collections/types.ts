@@ -5,8 +5,8 @@ export type { Schema, SchemaResult } from '../common/schema.ts';
 
 export interface IndexDefinition<Field extends string = string> {
   /**
-   * Fields or paths such as `profile.email`, in sort order. A record in which one of them is missing or null is not in
-   * the index.
+   * Fields or paths such as `profile.email`, in sort order. A record whose first field is missing or null is not in
+   * the index. One that lacks a later field sorts first, and is never a duplicate.
    */
   readonly fields: readonly [Field, ...Field[]];
   readonly unique?: boolean;
@@ -415,6 +415,17 @@ export interface Collection<Input, Value = Input, Indexes = unknown> extends Rec
    * ```
    */
   repairIndexes(options?: CallOptions): Promise<{ readonly repaired: number }>;
+  /**
+   * Changes a collection that version 0.9 has created over to today's layout, and then calls `buildIndexes`. Writes then
+   * no longer need every partition, and indexes hold the records that lack a later field. Call it only once no program of
+   * 0.9 uses the collection.
+   *
+   * @example
+   * ```ts
+   * await users.upgradeIndexes(); // Calling it again does no harm.
+   * ```
+   */
+  upgradeIndexes(options?: CallOptions): Promise<void>;
   /**
    * Removes an index that no program declares any more, or that is to be built again. Until then it is maintained, and a
    * unique one refuses duplicates.

@@ -16,6 +16,7 @@ import { draftGuardedChange, withFreshIndexes } from './commit-guard.ts';
 import { maybeCreate } from './create.ts';
 import { encodeRecord, withListedIndexes, type CollectionDefinition } from './definition.ts';
 import { WriteDraft } from './draft.ts';
+import { isPartial } from './layout.ts';
 import { deleteCall, setCall, updateCall, writeCall } from './options.ts';
 import type { Scope } from './scope.ts';
 import { holdRecord, inWriteTurn } from './write-turns.ts';
@@ -165,7 +166,8 @@ export function recordPut<Value>(definition: CollectionDefinition<Value>, put: R
       const json = maybeJson(text);
       const { indexes } = withListedIndexes(definition);
       const wanted = indexes.flatMap((index) => (index.unique ? index.entriesOf(id, json) : []));
-      const [stored] = await withFreshIndexes(definition, tx.getMany([key, ...wanted]));
+      const claimed = wanted.filter((entry) => !isPartial(entry));
+      const [stored] = await withFreshIndexes(definition, tx.getMany([key, ...claimed]));
       await readAhead(definition, tx, { id, stored, text, ttlMs });
     },
     async write(draft) {

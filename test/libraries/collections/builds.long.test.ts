@@ -29,7 +29,8 @@ beforeEach(() => {
 /** A collection on this store finds no indexes there, and shares no list of them, so its writes leave them outdated. */
 function withoutIndexList(own: Store): Store {
   const scan = (send: () => unknown, { prefix }: { prefix?: string }) => (prefix === 'users/builds/' ? [] : send());
-  return new Proxy(intercepted(own, { scan }), {
+  const get = (send: () => unknown, key: string) => (key === 'users/builds/catalog' ? undefined : send());
+  return new Proxy(intercepted(own, { scan, get }), {
     get: (target, name) => (name === libraryHooks ? undefined : (Reflect.get(target, name) as unknown)),
   });
 }
@@ -56,6 +57,7 @@ async function rollOut(): Promise<void> {
 const rolledOut = ['index/team/s:blue!ada ada', 'unique/email/s:c! ada'];
 
 async function markBuiltAsReleased(): Promise<void> {
+  await store.delete('users/builds/catalog');
   for (const path of ['index/team', 'unique/email']) await store.setJson(`users/builds/${path}`, { built: true });
 }
 
@@ -147,7 +149,10 @@ describe('after a build, entries and records agree', () => {
     await plain.insert('ada', { email: 'a', team: 'red' }, { ttl: '1h' });
     await plain.insert('bob', { email: 'b', team: 'red' });
     let written: Promise<unknown> | undefined;
-    const getMany = (send: () => unknown) => (written ??= teamsOf(store).update('ada', {}, { ttl: '9h' })).then(send);
+    const getMany = (send: () => unknown, [key]: string[]) => {
+      if (key?.startsWith('users/builds/') === true) return send();
+      return (written ??= teamsOf(store).update('ada', {}, { ttl: '9h' })).then(send);
+    };
     await teamsOf(intercepted(store, { getMany })).buildIndexes();
     expect(await hoursLeft()).toMatchObject({ 'users/records/ada': 9, 'users/index/team/s:red!ada': 9 });
   });

@@ -37,7 +37,7 @@ beforeEach(() => {
 });
 
 describe('records', () => {
-  it('are inserted, read, changed and deleted, and leave only the key that announces the unique index', async () => {
+  it('are inserted, read, changed and deleted, and leave only the keys that announce the unique index', async () => {
     const joined = new Date();
     expect(await users.insert('ada', { email: 'Ada@x', joined })).toEqual({ email: 'ada@x', joined });
     await expect(users.insert('ada', { email: 'new@x' })).rejects.toMatchObject({ code: 'duplicate' });
@@ -51,7 +51,10 @@ describe('records', () => {
     expect([await users.delete('ada'), await users.delete('ada')]).toEqual([true, false]);
     expect([await users.get('ada'), await users.update('ada', { age: 1 })]).toEqual([undefined, undefined]);
     const left = (await all(store.scan())).map(({ keyText, text }) => [keyText, text()]);
-    expect(left).toEqual([['users/builds/unique/email', '{"built":false}']]);
+    expect(left).toEqual([
+      ['users/builds/catalog', expect.any(String)],
+      ['users/builds/unique/email', '{"built":false}'],
+    ]);
   });
 
   it('are listed, paged and counted by id', async () => {
@@ -70,7 +73,7 @@ describe('records', () => {
     await plain.insertMany(ids.map((id) => ({ id, value: { email: id } })));
     expect(await idsOf(plain.list())).toEqual(ids.toSorted());
     expect(await idsOf(plain.list({ reverse: true, limit: 120 }))).toEqual(ids.toSorted().reverse().slice(0, 120));
-    expect([await plain.clear(), await store.count()]).toEqual([130, 0]);
+    expect([await plain.clear(), await store.count()]).toEqual([130, 1]);
   });
 
   it('are neither read nor written by a call whose signal has aborted', async () => {
@@ -298,6 +301,7 @@ it('concurrent writes of a transaction share their rounds of reads', async () =>
     const seen = new Set<unknown>();
     const state = { rounds: 0, inFlight: 0 };
     const get = tx.get.bind(tx);
+    tx.getMany = (keys) => Promise.all(Array.from(keys, (key) => tx.get(key)));
     tx.get = (key) => {
       if (seen.has(key)) return get(key);
       seen.add(key);
@@ -339,13 +343,13 @@ describe('indexes', () => {
       users.by('joined').list({ gte: new Date(2029, 0) }),
     ];
     const found = await Promise.all(lists.map(async (list) => (await idsOf(list)).join('')));
-    expect(found).toEqual(['cbfade', 'cbfa', 'bf', 'c', 'f', 'de', 'd', 'bfa']);
+    expect(found).toEqual(['gcbfade', 'gcbfa', 'bf', 'c', 'f', 'de', 'd', 'bfa']);
     expect([(await by.get(['red', 9]))?.id, await by.get(['red', 8]), await by.count({ equals: 'red' })]).toEqual([
       'b',
       undefined,
-      4,
+      5,
     ]);
-    const { cursor } = await by.page({ equals: 'red', limit: 3 });
+    const { cursor } = await by.page({ equals: 'red', limit: 4 });
     expect(await by.page({ equals: 'red', cursor })).toMatchObject({ entries: [{ id: 'a' }], cursor: undefined });
   });
 
@@ -528,7 +532,8 @@ describe('an index that is added later', () => {
     }
     await later.buildIndexes();
     await later.buildIndexes();
-    expect(starts).toEqual([undefined, 'users/records/u199"', 'users/records/u199"']);
+    // Each call that gets that far also compares the records with the schema's transform.
+    expect(starts).toEqual([undefined, 'users/records/u199"', 'users/records/u199"', undefined, undefined]);
     expect(await by.count()).toBe(250);
   });
 
@@ -588,7 +593,7 @@ describe('an index that is added later', () => {
     expect(await later.by('email').count()).toBe(2);
     await changed.dropIndex(indexes.email);
     await expect(later.by('email').count()).rejects.toMatchObject({ code: 'index_not_built' });
-    expect(await store.count()).toBe(2);
+    expect(await store.count()).toBe(3);
   });
 });
 
@@ -614,7 +619,9 @@ describe('a watch', () => {
       if (from === undefined) return send();
       attempts += 1;
       const code = attempts === 1 ? 'cursor_expired' : 'invalid_argument';
-      throw new FlotillaError({ code, detail: '', outcome: 'not_applied', retryable: false });
+      const next = () =>
+        Promise.reject(new FlotillaError({ code, detail: '', outcome: 'not_applied', retryable: false }));
+      return { [Symbol.asyncIterator]: () => ({ next }) };
     };
     const types: string[] = [];
     for await (const { type } of usersOf(intercepted(store, { watch })).watch({ from: 'old', initial: true })) {

@@ -26,6 +26,8 @@ useTemporaryStore(async (own) => {
   ]);
   counted = intercepted(store, Object.fromEntries(counters) as Interceptors);
   await usersOf(store).buildIndexes();
+  // The first write of a collection also creates its catalog.
+  await plainOf(store).insert('first', { email: 'first' });
 });
 beforeEach(() => {
   calls = [];

@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { collection } from '../../../src/libraries/collections/collection.ts';
 import type { CallOptions, Store, Tx } from '../../../src/client/connect.ts';
+import { libraryHooks, type TxHooks } from '../../../src/client/library-hooks.ts';
 import { all, gate, intercepted } from '../../client/support/intercepted.ts';
 import { useTemporaryStore } from '../../client/support/temporary-store.ts';
 
@@ -69,7 +70,12 @@ function withSlowReads(tx: Tx, opened: Promise<void>): Tx {
   async function* scan(send: () => AsyncIterable<unknown>) {
     yield* await opened.then(send);
   }
-  return intercepted(tx as never, { get, getMany: get, scan }) as never;
+  const slow = (reader: object): object => intercepted(reader as never, { get, getMany: get, scan });
+  const hooks = Reflect.get(tx, libraryHooks) as TxHooks;
+  const read: TxHooks['read'] = (call) => hooks.read((reader) => call(slow(reader)));
+  return new Proxy(slow(tx), {
+    get: (target, name) => (name === libraryHooks ? { ...hooks, read } : (Reflect.get(target, name) as unknown)),
+  }) as Tx;
 }
 
 describe.each<[string, () => CallOptions]>([

@@ -1,7 +1,7 @@
 /** Indexed fields that are named like a property of an array, a string or every object. */
 import { expect, it } from 'vitest';
 import { withFieldOf } from '../../../src/libraries/collections/fields.ts';
-import { indexKeys } from '../../../src/libraries/collections/layout.ts';
+import { indexKeys, keptEntries } from '../../../src/libraries/collections/layout.ts';
 
 function indexed(field: string, record: unknown, { multiEntry }: { multiEntry: boolean }): unknown[] {
   const index = indexKeys('albums', 'index', { fields: [field], multiEntry });
@@ -67,7 +67,9 @@ it.each<[[string, string], unknown, unknown, string[]]>([
 ])('expands only one of %j, with a = %j and b = %j', (fields, a, b, rows) => {
   const index = indexKeys('albums', 'index', { fields, multiEntry: true });
   expect(index.issuesOf('id', { a, b })).toEqual([]);
-  expect(index.entriesOf('id', { a, b }).map((entry) => index.valuesOf('id', { a, b }, entry).join(' '))).toEqual(rows);
+  expect(
+    keptEntries(index.entriesOf('id', { a, b }), {}).map((entry) => index.valuesOf('id', { a, b }, entry).join(' ')),
+  ).toEqual(rows);
 });
 
 it.each([
@@ -76,7 +78,10 @@ it.each([
   { fields: ['t.length'], t: [] },
 ] as const)('omits from $fields the size of $t', ({ fields, t }) => {
   const index = indexKeys('posts', 'size', { fields, multiEntry: true });
-  expect([index.issuesOf('a', { tags: 'js', t }), index.entriesOf('a', { tags: 'js', t })]).toEqual([[], []]);
+  expect([index.issuesOf('a', { tags: 'js', t }), keptEntries(index.entriesOf('a', { tags: 'js', t }), {})]).toEqual([
+    [],
+    [],
+  ]);
 });
 
 it('does not replace a stored field with an inherited property in a build', () => {

@@ -156,7 +156,7 @@ describe('a writer that does not declare an index', () => {
     await plain.insert('ada', { email: 'a' });
     await Promise.all(Object.values(indexes).map((index) => plain.dropIndex(index)));
     await plain.insert('bob', { email: 'a' });
-    expect(await store.count()).toBe(3);
+    expect([await plain.count(), await entries()]).toEqual([3, []]);
   });
 
   it('runs a transaction again that stayed open during the build', async () => {
@@ -224,13 +224,13 @@ describe('a writer that does not declare an index', () => {
 });
 
 it('concurrent writes share one read of the list, also among declarations', async () => {
-  const scan = vi.fn<(send: () => unknown) => unknown>((send) => send());
-  const counted = intercepted(other, { scan });
+  const get = vi.fn<(send: () => unknown) => unknown>((send) => send());
+  const counted = intercepted(other, { get });
   const release = gate();
   const writes = range(20).map((n) => release.opened.then(() => plainOf(counted).insert(`u${n}`, { email: `e${n}` })));
   release.open();
   await Promise.all(writes);
-  expect(scan.mock.calls.length).toBeLessThan(10);
+  expect(get.mock.calls.length).toBeLessThan(10);
 });
 
 it('refuses no valid write and accepts no duplicate while indexes are added and removed', async () => {
@@ -279,5 +279,5 @@ it('refuses no valid write and accepts no duplicate while indexes are added and 
   // A commit that was slow may have left an entry, which is harmless. No later write adds one.
   const left = await entries();
   await during(() => Promise.resolve());
-  expect([await entries(), await store.count('users/builds/')]).toEqual([left, 0]);
+  expect([await entries(), await store.getJson('users/builds/catalog')]).toEqual([left, { indexes: {} }]);
 });

@@ -36,11 +36,11 @@ function counting(store: Store): { store: Store; counts: { runs: number; lists: 
       counts.runs += 1;
       return run(tx);
     }, options);
-  const scan = (send: () => unknown, { prefix }: { prefix?: string }) => {
-    if (prefix === 'users/builds/') counts.lists += 1;
+  const get = (send: () => unknown, key: string) => {
+    if (key === 'users/builds/catalog') counts.lists += 1;
     return send();
   };
-  return { store: intercepted(store, { transaction, scan }), counts };
+  return { store: intercepted(store, { transaction, get }), counts };
 }
 
 it('reruns a write at most once for a new index, beside two builds', { timeout: 120_000 }, async () => {
