@@ -4,6 +4,7 @@ import { z } from 'zod';
 import { collection } from '../../src/libraries/collections/collection.ts';
 import { connect, type Store } from '../../src/client/connect.ts';
 import { startTimeoutMs, type startCluster, type TestCluster } from '../start-cluster.ts';
+import { all } from '../client/support/intercepted.ts';
 import { load } from './support/builds.js';
 import { expectAgreement, indexes, schema, sizeCounts, sizedAlbums, sizeOptions } from './support/collections.ts';
 import { albumRecords, albumsDefinition } from './support/record-libraries.js';
@@ -107,6 +108,56 @@ describe.each(bothBuilds)('on a $name node', ({ build }) => {
       await expectAgreement(stores.current);
     },
   );
+
+  test('a collection of the release finds records without a later field, beside it and after an upgrade', async () => {
+    const { stores, oldCollection } = applications();
+    const both = {
+      nick: { fields: ['team', 'profile.nick'] },
+      late: { fields: ['team', 'profile.nick'], unique: true },
+    } as const;
+    const old = oldCollection(stores.old, 'users', { schema, indexes: { nick: both.nick } });
+    const current = collection(stores.current, 'users', { schema, indexes: both });
+    await old.buildIndexes();
+    await old.insert('ada', { email: 'a', team: 'red', profile: { nick: 'a' } });
+    await current.buildIndexes();
+    await current.insertMany(['bob', 'cy'].map((id) => ({ id, value: { email: id, team: 'red' } })));
+    await old.set('ada', { email: 'a', team: 'red' });
+    await old.update('bob', { profile: { nick: 'b' } });
+    await current.repairIndexes();
+    await old.delete('cy');
+    const found = () =>
+      Promise.all((['nick', 'late'] as const).map((name) => all(current.by(name).list({ equals: 'red' }))));
+    const expected = Array(2).fill([{ id: 'ada' }, { id: 'bob' }]);
+    expect(await found()).toMatchObject(expected);
+    expect(await old.by('nick').count({ equals: 'red' })).toBe(1);
+
+    await current.upgradeIndexes();
+    expect(await found()).toMatchObject(expected);
+    expect([await stores.current.count('users/index/'), await stores.current.count('users/unique/')]).toEqual([2, 2]);
+  });
+
+  test('a writer of today follows the builds of the release in a collection that the release has begun', async () => {
+    const { stores, oldCollection } = applications();
+    await oldCollection(stores.old, 'users', { schema }).insert('ada', { email: 'a', team: 'red' });
+    const plain = collection(stores.current, 'users', { schema });
+    await plain.insert('bob', { email: 'b', team: 'red' });
+    await collection(stores.current, 'users', { schema, indexes: { team: indexes.team } }).buildIndexes();
+    await oldCollection(stores.old, 'users', { schema, indexes }).buildIndexes();
+    await expect(plain.insert('cy', { email: 'a', team: 'red' })).rejects.toMatchObject({ code: 'duplicate' });
+    await expectAgreement(stores.current);
+  });
+
+  test('the release maintains the indexes of a new collection, and one that it builds there is built again', async () => {
+    const { stores, oldCollection } = applications();
+    const teams = collection(stores.current, 'users', { schema, indexes: { team: indexes.team } });
+    await teams.buildIndexes();
+    const old = oldCollection(stores.old, 'users', { schema, indexes: { email: indexes.email } });
+    await old.buildIndexes();
+    await old.insert('ada', { email: 'a', team: 'red' });
+    await teams.insert('bob', { email: 'b', team: 'red' });
+    await collection(stores.current, 'users', { schema, indexes }).buildIndexes();
+    await expectAgreement(stores.current);
+  });
 
   test('an index on a field whose name has a dot keeps working without a build', async () => {
     const { stores, oldCollection } = applications();

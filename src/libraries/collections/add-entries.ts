@@ -84,10 +84,15 @@ export async function readAgain({ definition, call }: BuildStep, records: readon
 
 /** Names the record whose value is taken, which the caller of a build cannot know. */
 export function duplicateIn(id: string, { detail, key, index }: FlotillaError): FlotillaError {
-  return refusal('duplicate', `The record ${JSON.stringify(id)} cannot be indexed. ${detail} ${key} has it.`, {
-    key,
-    index,
-  });
+  const remedy = 'Change or delete one of the two, and make this call again.';
+  return refusal(
+    'duplicate',
+    `The record ${JSON.stringify(id)} cannot be indexed. ${detail} ${key} has it. ${remedy}`,
+    {
+      key,
+      index,
+    },
+  );
 }
 
 function wantedEntriesOf(step: BuildStep, record: ScanEntry): WantedEntry[] {

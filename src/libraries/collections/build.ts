@@ -12,7 +12,7 @@ import type { CallOptions } from '../../client/connect.ts';
 import type { FlotillaError } from '../../client/flotilla-error.ts';
 import { flexibleSize } from '../../client/library-hooks.ts';
 import { latest } from '../common/latest.ts';
-import { addEntries, type BuildStep } from './add-entries.ts';
+import { addEntries, readAgain, type BuildStep } from './add-entries.ts';
 import {
   announce,
   buildVersion,
@@ -28,6 +28,7 @@ import {
 } from './build-state.ts';
 import { createCatalog, type CollectionHome } from './catalog.ts';
 import { allOf } from './change.ts';
+import { indexedField } from './declared-fields.ts';
 import type { CollectionDefinition } from './definition.ts';
 import { GroupPace } from './groups.ts';
 import { afterTerminator } from './key-parts.ts';
@@ -43,9 +44,37 @@ interface Findings {
 
 /** An interruption repeats at most this much work. */
 const recordsPerStepMax = 200;
+const recordsPerCheck = 1000;
 
 export async function buildIndexes(definition: CollectionDefinition, call: CallOptions): Promise<void> {
   await buildAll(definition, call, (build) => build.maybeBegin());
+  await followSchema(definition, call);
+}
+
+/** Stores what the schema now makes of the indexed fields. Each such write is an ordinary one, so it needs no build. */
+async function followSchema(definition: CollectionDefinition, call: CallOptions): Promise<void> {
+  const { store, records, schema } = definition;
+  const indexes = definition.indexes.filter(({ fields }) =>
+    fields.some((field) => !indexedField(schema, field).isVerbatim),
+  );
+  if (indexes.length === 0) return;
+  let firstProblem: FlotillaError | undefined;
+  const report = (problem: FlotillaError): void => void (firstProblem ??= problem);
+  let cursor: string | undefined;
+  do {
+    const page = await store.page({
+      ...call,
+      ...latest,
+      ...flexibleSize,
+      prefix: records.prefix,
+      limit: recordsPerCheck,
+      cursor,
+    });
+    const own = page.entries.filter(({ keyText }) => records.isKey(keyText));
+    for (const index of indexes) await normalizeRecords({ definition, index, call, report, isRoutine: true }, own);
+    cursor = page.cursor;
+  } while (cursor !== undefined);
+  if (firstProblem !== undefined) throw firstProblem;
 }
 
 /** Changes a collection of 0.9 over to a catalog. The builds then add the entries of records that lack a later field. */
@@ -178,8 +207,9 @@ class IndexBuild {
     this.#recordPace.hasRead(entries);
     // Only another program can have written a key that no id leads to.
     const own = entries.filter(({ keyText }) => records.isKey(keyText));
-    const { rewritten, current } = await normalizeRecords(step, own);
-    this.#findings.repaired += rewritten + (await addEntries(step, current));
+    const rewritten = await normalizeRecords(step, own);
+    const current = rewritten === undefined ? own : await readAgain(step, own);
+    this.#findings.repaired += (rewritten ?? 0) + (await addEntries(step, current));
     const last = entries.at(-1)?.keyText;
     return cursor === undefined || last === undefined ? { pass: 'entries' } : { pass: 'records', after: last };
   }

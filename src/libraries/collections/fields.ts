@@ -45,9 +45,21 @@ export function isNested(record: unknown, field: string): boolean {
   return stepsOf(record, field).length > 1;
 }
 
-/** Returns `target` with the field as `source` has it. If `source` lacks the field, `target` keeps its own. */
-export function withFieldOf(source: unknown, target: unknown, field: string): unknown {
-  return withValueAt(source, target, stepsOf(source, field));
+/**
+ * Returns `target` with the field as `source` has it. If `source` lacks the field, `target` keeps its own, unless the
+ * schema that has produced `source` knows the field.
+ */
+export function withFieldOf(source: unknown, target: unknown, field: string, isKnown: boolean): unknown {
+  function copied(from: unknown, to: unknown, steps: readonly string[]): unknown {
+    const [step, ...rest] = steps;
+    if (step === undefined || !isObject(from) || !isObject(to)) return from;
+    if (Array.isArray(from) || Array.isArray(to)) {
+      return haveSameElements(from, to, step) ? from.map((each, at) => copied(each, to[at], steps)) : from;
+    }
+    if (!isKnown && !Object.hasOwn(from, step)) return to;
+    return { ...to, [step]: copied(ownValue(from, step), ownValue(to, step), rest) };
+  }
+  return copied(source, target, stepsOf(isNested(source, field) ? target : source, field));
 }
 
 /** Returns a copy of the record with another value in a field. An array there gets it as its only element. */
@@ -109,8 +121,14 @@ function ownValue(value: unknown, name: string): unknown {
   return isObject(value) && Object.hasOwn(value, name) ? value[name] : undefined;
 }
 
-function withValueAt(source: unknown, target: unknown, [step, ...rest]: readonly string[]): unknown {
-  if (step === undefined || Array.isArray(source) || !isObject(target)) return source ?? target;
-  const value = ownValue(source, step);
-  return value === undefined ? target : { ...target, [step]: withValueAt(value, ownValue(target, step), rest) };
+/** Whether two arrays differ only in one field of their elements. They do not if a schema has sorted or filtered one. */
+function haveSameElements(one: unknown, other: unknown, field: string): one is unknown[] {
+  if (!Array.isArray(one) || !Array.isArray(other) || one.length !== other.length || isAmbiguous(`.${field}`))
+    return false;
+  const agrees = (element: unknown, at: number): boolean =>
+    Object.entries(Object(element) as object).every(([name, value]) => {
+      const counterpart = ownValue(other[at], name);
+      return name === field || isObject(value) || counterpart === undefined || value === counterpart;
+    });
+  return one.length === 1 || one.every(agrees);
 }

@@ -23,7 +23,7 @@ import { indexedField } from './declared-fields.ts';
 import { maybeItemOf, type CollectionDefinition, type StoredRecord } from './definition.ts';
 import { withoutExpired } from './expiry.ts';
 import { isAmbiguous } from './fields.ts';
-import { type IndexKeys, type CollectionKeyRange, type Query } from './layout.ts';
+import type { IndexKeys, CollectionKeyRange, Query } from './layout.ts';
 import { convertedQuery } from './lookup-values.ts';
 import { countCall, listCall, pageCall } from './options.ts';
 import { isSearchCursor, listedEntryOf, searchCount, searchPage, type RecordSearch } from './record-search.ts';

@@ -393,7 +393,8 @@ export interface Collection<Input, Value = Input, Indexes = unknown> extends Rec
   watch(options?: RecordWatchOptions): AsyncIterable<RecordEvent<Value>>;
   /**
    * Makes each index that is not built yet agree with the records. Writes may go on meanwhile. From
-   * then on every writer maintains the index, whether it declares it or not.
+   * then on every writer maintains the index, whether it declares it or not. If the schema may change an indexed field, as
+   * with a default or a transform, each call reads all records, and stores that field as the schema now gives it.
    *
    * @example
    * ```ts
@@ -404,7 +405,7 @@ export interface Collection<Input, Value = Input, Indexes = unknown> extends Rec
    */
   buildIndexes(options?: CallOptions): Promise<void>;
   /**
-   * Checks every record and entry, and corrects those that disagree, as after a change to the schema's transforms. The
+   * Checks every record and entry, and corrects those that disagree, as after a key was edited directly. The
    * indexes stay usable. If a record cannot be indexed, it repairs the others and then fails as `buildIndexes` does.
    *
    * @example

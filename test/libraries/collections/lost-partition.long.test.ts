@@ -24,7 +24,7 @@ it('writes go on in a new and in an upgraded collection, and keep their indexes'
 
   /** The first name whose keys all avoid the node that will be lost. */
   async function survivor(stem: string, keysOf: (name: string) => string[]): Promise<string> {
-    const { partitions } = await store.cluster.status();
+    const { partitions } = await store.status();
     const isLost = (key: string) =>
       partitions.some(({ range: [from, to], leader }) => {
         const hash = keyHash(Buffer.from(key));
