@@ -235,9 +235,8 @@ export interface Records<Input, Value, Indexes> extends Listings<Value, Bounds<s
   set(id: string, value: Input, options?: RecordOptions & RecordCondition): Promise<Value>;
   /**
    * Atomically replaces the given fields, or the record with the result of a function, which may run several times.
-   * Everything else stays as it is stored, including the TTL and the fields that the schema does not know. A function
-   * is refused if it changes a nested object that holds such a field. Returns the new value, or undefined if the record
-   * does not exist.
+   * Everything else stays as it is stored, including the TTL and the fields that the schema does not know, at any
+   * depth. Returns the new value, or undefined if the record does not exist.
    *
    * @example
    * ```ts
