@@ -44,6 +44,7 @@ test('a scan that stops early makes no second request', async () => {
   const fetch = vi.fn(() => Promise.resolve({ items, mark: markOf(['n/\0', 'n0']) } as unknown as FetchedPage));
   const keys = KeySpace.root.child('n/');
   const reads = new TransactionScans({
+    pages: { count: 0 },
     keys,
     buffer: new WriteBuffer(),
     fetch,
@@ -72,6 +73,7 @@ test.each([
     .mockResolvedValueOnce(first)
     .mockResolvedValueOnce({ ...again, mark: 'second' });
   const reads = new TransactionScans({
+    pages: { count: 0 },
     keys: KeySpace.root,
     buffer: new WriteBuffer(),
     fetch,
@@ -96,6 +98,7 @@ test.each([
     .mockResolvedValueOnce({ items: again, mark: 'again' });
   const keys = KeySpace.root;
   const reads = new TransactionScans({
+    pages: { count: 0 },
     keys,
     buffer: new WriteBuffer(),
     fetch,
