@@ -5,9 +5,10 @@
  * Such a hidden part stays for as long as its object does. A field's name identifies its object. An element's position
  * does not, because an update may remove, replace or move elements, and one user must never inherit another's hidden
  * role. An element is therefore the stored one only if a function has derived it from that, if it is unchanged, or if it
- * has the same `id`.
+ * has the same `id`. A function that rebuilds such an element may mean an edit or a replacement, so it is refused.
  */
 import { isRecord } from '../../client/arguments/option-checker.ts';
+import { invalidArgument } from '../../client/flotilla-error.ts';
 import { isObject } from '../common/json.ts';
 
 /** Two JSON texts of a record, or of one part of it. */
@@ -89,6 +90,7 @@ function mergeArrays(versions: JsonVersions, isAssigned: boolean): string {
   if (stored.length !== read.length) {
     if (isAssigned) return versions.changed;
     if (versions.changed === versions.read) return versions.stored;
+    if (!read.every((text) => stored.includes(text))) throw unclearElement();
     const known = new Set(read);
     return `[${[...changed, ...stored.filter((text) => !known.has(text))].join(',')}]`;
   }
@@ -97,12 +99,34 @@ function mergeArrays(versions: JsonVersions, isAssigned: boolean): string {
   const results = alignedResults(versions.result, changed);
   const origins = changed.map((_, at) => markOf(results[at]));
   for (const keyOf of [(text: string) => text, idOf]) matchOrigins(origins, old, changed, keyOf);
+  if (!isAssigned) checkNoneRebuilt(origins, old, changed);
   const merged = changed.map((text, at) => {
     // An array within an array has no fields to inherit, and its own elements are matched in turn.
     const origin = origins[at] ?? (text.startsWith('[') ? old[at] : undefined);
     return origin === undefined ? text : merge({ ...origin, changed: text, result: results[at] }, isAssigned);
   });
   return `[${merged.join(',')}]`;
+}
+
+/** Safety: a new element may be an edited copy of one that is gone, whose hidden parts would then be lost. */
+function checkNoneRebuilt(
+  origins: readonly (Origin | undefined)[],
+  old: readonly Origin[],
+  changed: readonly string[],
+): void {
+  const hasNew = changed.some(
+    (text, at) => origins[at] === undefined && text.startsWith('{') && idOf(text) === undefined,
+  );
+  if (!hasNew) return;
+  const kept = new Set(origins.map((origin) => origin?.stored));
+  if (old.some((origin) => !kept.has(origin.stored) && hasHiddenPart(origin))) throw unclearElement();
+}
+
+function unclearElement(): Error {
+  return invalidArgument(
+    'The function has replaced an element of an array that has data which the schema does not know. To keep that data, ' +
+      'change the element or copy it, as in { ...line, count }. To discard it, pass the array as a field, or call set.',
+  );
 }
 
 /** The elements of an update's result, unless the schema has moved them to other positions, as by sorting. */

@@ -178,14 +178,37 @@ describe('a nested field that the schema does not know', () => {
         ],
       },
     ],
-    ['no element that replaces its own', { members: [admin] }, { members: [eve] }, { members: [eve] }],
-    ['no element that only looks like its own', { members: [admin, ada] }, { members: [ada] }, { members: [ada] }],
   ])('stays in %s', (_, stored, fields, expected) => {
     it.each(['fields', 'a function'])('with %s', async (form) => {
       const users = await usersWith(schema, JSON.stringify(stored));
       await users.update('a', form === 'fields' ? (fields as never) : (old) => ({ ...old, ...fields }));
       expect(JSON.parse((await storedText())!)).toEqual(expected);
     });
+  });
+
+  it.each([
+    [[admin], [eve]],
+    [[admin], [{ ...ada, team: 'blue' }]],
+    [[admin, ada], [ada]],
+  ])(
+    'is dropped by a field, but not by a function that may have rebuilt its element (case %#)',
+    async (old, members) => {
+      const stored = JSON.stringify({ members: old });
+      const users = await usersWith(schema, stored);
+      await expect(users.update('a', () => ({ members }))).rejects.toMatchObject({ code: 'invalid_argument' });
+      expect(await storedText()).toBe(stored);
+      await users.update('a', { members });
+      expect(JSON.parse((await storedText())!)).toEqual({ members });
+    },
+  );
+
+  it('is not lost with an element that the schema drops, beside one that it shortens', async () => {
+    const known = z.array(member).transform((all) => all.filter(({ user }) => user !== 'newer'));
+    const stored = JSON.stringify({ members: [admin, { ...eve, user: 'newer' }] });
+    const users = await usersWith(z.object({ members: known }), stored);
+    const adding = users.update('a', (old) => ({ members: [...old.members, eve] }));
+    await expect(adding).rejects.toMatchObject({ code: 'invalid_argument' });
+    expect(await storedText()).toBe(stored);
   });
 
   it('follows an element that a function copies or changes, at any depth', async () => {
