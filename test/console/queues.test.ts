@@ -45,3 +45,7 @@ it('every kind of key of a queue is recognized as one, also in a namespace', () 
   expect(all.map((key) => ownerOf(`shop/${key}` as Key))).toEqual(all.map(() => ({ type: 'queue', name: 'mail' })));
   expect(ownerOf('mail/jobs/{other.1}/id' as Key)).toBeUndefined();
 });
+
+it("a collection's catalog is recognized as one of its keys", () => {
+  expect(ownerOf('shop/users/builds/catalog' as Key)).toEqual({ type: 'collection', name: 'users' });
+});

@@ -8,7 +8,7 @@ export interface KeyOwner {
 }
 
 const collectionKey =
-  /([\w.:-]{1,64})\/(?:records\/|(?:multi-)?(?:index|unique)\/[^/]+\/[snb]:|builds\/(?:multi-)?(?:index|unique)\/)/;
+  /([\w.:-]{1,64})\/(?:records\/|(?:multi-)?(?:index|unique)\/[^/]+\/[snb]:|builds\/(?:(?:multi-)?(?:index|unique)\/|catalog$))/;
 /** The tag of a shard repeats the queue's name. Only a schedule has none. */
 const queueKey = /([\w.:-]{1,64})\/(?:[a-z]+\/\{\1\.[\da-f]\}|schedules\/[^/]+$)/;
 
