@@ -60,7 +60,7 @@ export class TransactionAttempt implements Tx {
   /** The reads that the function has awaited. No other read can have affected it. */
   readonly #awaited: CallReads[] = [];
   /** The entries that the function got for its own writes. The commit gives them their versions. */
-  readonly #ownEntries: { readonly entry: Entry; readonly write: BufferedTxWrite }[] = [];
+  readonly #ownEntries: { readonly entry: object; readonly write: BufferedTxWrite }[] = [];
   readonly #buffer = new WriteBuffer();
   readonly #inFlight = new ReadsInFlight();
   readonly #pages = { count: 0 };
@@ -237,6 +237,7 @@ export class TransactionAttempt implements Tx {
       keys: this.#keys,
       buffer: this.#buffer,
       pages: this.#pages,
+      onOwnEntry: (entry, write) => this.#ownEntries.push({ entry, write }),
       fetch: (whole, part, request) => track(this.#fetch(whole, part, request)),
       waitForEventLoopTurn: () => track(waitForEventLoopTurn()),
       checkOpen: () => this.#checkOpen(),

@@ -37,6 +37,8 @@ export interface RangeSource {
   readonly fetch: (whole: Listing, range: Listing, request: PageRequest) => Promise<FetchedPage>;
   /** Lets the event loop run. The scan counts as a read in flight meanwhile. */
   readonly waitForEventLoopTurn: () => Promise<void>;
+  /** Receives each entry that shows a write of the function. */
+  readonly onOwnEntry: (entry: object, write: BufferedTxWrite) => void;
   /** Throws once the function has returned. */
   readonly checkOpen: () => void;
 }
@@ -137,16 +139,19 @@ export class TransactionScans {
 
   #entry(range: Listing, name: string, stored: ScanKey | undefined): ScanKey | ScanEntry | undefined {
     const { buffer } = this.#source;
-    if (!buffer.writes.has(name)) return stored;
+    const write = buffer.writes.get(name);
+    if (write === undefined) return stored;
     const state = buffer.effectOn(name)(stored && { ...stored.metadata, ...stored });
     if (state === undefined) return undefined;
     const { value, expiresAt, contentType, ttlMs, leased } = state;
-    return withJson({
+    const entry = withJson({
       ...keyNamed(name),
       ...{ revision: 0, etag: '', expiresAt },
       ...(range.metadata === true ? { metadata: { contentType, ttlMs, leased } } : {}),
       ...(range.keysOnly === true ? {} : contentOf(Buffer.from(value))),
     });
+    this.#source.onOwnEntry(entry, write);
+    return entry;
   }
 
   /** A folder exists while it has a key. If the function has only deleted keys in it, that takes another scan. */

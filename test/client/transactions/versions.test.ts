@@ -30,6 +30,11 @@ it('gives no version to a value that the transaction has overwritten', async () 
   expect(draft).toMatchObject({ etag: '', revision: 0 });
 });
 
+it('gives the version to an entry of a scan', async () => {
+  const [entry] = await store.transaction((tx) => (tx.set('lines/1', ''), Array.fromAsync(tx.scan('lines/'))));
+  expect(entry?.etag).toBe((await store.get('lines/1'))?.etag);
+});
+
 it('gives the version through a lock', async () => {
   await using lock = await store.lock('report');
   const entry = await lock.transaction((tx) => (tx.set('report', 'done'), tx.get('report')));
