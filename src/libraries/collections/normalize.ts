@@ -21,7 +21,8 @@ import { WriteDraft } from './draft.ts';
 import { maybeDecodeWith } from './field-probe.ts';
 import { fieldValues, isPresent, withFieldOf } from './fields.ts';
 import { writeInGroups, type GroupedWrite } from './groups.ts';
-import { mergeRecord, withOrigins } from './merge.ts';
+import { mergeRecord } from './merge.ts';
+import { withOrigins } from './origins.ts';
 
 export interface Normalization extends Pick<BuildStep, 'definition' | 'index' | 'call' | 'report'> {
   /** The index is built, and nobody has asked for a repair. So it reports only what the schema changes, and discards nothing. */

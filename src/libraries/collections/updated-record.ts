@@ -5,8 +5,10 @@ import { invalid } from '../common/errors.ts';
 import { isObject, maybeJson } from '../common/json.ts';
 import { decodeRecord, indexIssuesOf, type CollectionDefinition, type StoredRecord } from './definition.ts';
 import { fieldValues } from './fields.ts';
+import { membersOf, objectText } from './json-members.ts';
 import type { IndexKeys } from './layout.ts';
-import { membersOf, mergeRecord, objectText, withOrigins } from './merge.ts';
+import { mergeRecord } from './merge.ts';
+import { withOrigins } from './origins.ts';
 import { isPlainData } from './plain-data.ts';
 import { checkResult, type Fields } from './update-fields.ts';
 

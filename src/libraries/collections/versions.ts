@@ -19,7 +19,7 @@ export function etagOf(value: unknown): string {
   const version = isObject(value) ? versions.get(value) : undefined;
   if (version === undefined) {
     throw invalidArgument(
-      'Pass an object that the collection has returned, and not a copy. For a record that is no object, use getRaw.',
+      'Pass a value that the collection has returned, such as item.value, and not a copy. For a record that is no object, use getRaw.',
     );
   }
   const etag = typeof version === 'string' ? version : version.etag;

@@ -202,6 +202,33 @@ describe('a nested field that the schema does not know', () => {
     },
   );
 
+  describe('follows its object', () => {
+    const place = z.object({ city: z.string() });
+    const sorted = z.array(place).transform((all) => all.toSorted((one, other) => one.city.localeCompare(other.city)));
+    const shape = { home: place, work: place, trips: z.array(place), sorted, saved: z.record(z.string(), place) };
+    const places = z.object(shape).partial();
+    type Places = Required<z.infer<typeof places>>;
+    const [oslo, rome, lima] = [{ city: 'Oslo', zip: 1 }, { city: 'Rome', zip: 2 }, { city: 'Lima' }];
+
+    it.each<[object, (old: Places) => Partial<Places>, object]>([
+      [{ home: oslo, work: rome }, (old) => ({ home: old.work, work: old.home }), { home: rome, work: oslo }],
+      [{ home: oslo, work: lima }, (old) => ({ home: old.work, work: old.home }), { home: lima, work: oslo }],
+      [{ trips: [oslo] }, (old) => ({ saved: { last: old.trips[0]! } }), { saved: { last: oslo } }],
+      [{ home: oslo, trips: [] }, (old) => ({ trips: [old.home] }), { trips: [oslo] }],
+      [{ saved: { a: oslo } }, (old) => ({ saved: { b: old.saved['a']! } }), { saved: { b: oslo } }],
+      [{ trips: [oslo, rome] }, (old) => ({ trips: [...old.trips, lima].slice(-2) }), { trips: [rome, lima] }],
+      [
+        { sorted: [oslo, rome] },
+        (old) => ({ sorted: old.sorted.with(0, { ...old.sorted[0]!, city: 'Ulm' }) }),
+        { sorted: [rome, { ...oslo, city: 'Ulm' }] },
+      ],
+    ])('(case %#)', async (stored, change, expected) => {
+      const users = await usersWith(places, JSON.stringify(stored));
+      await users.update('a', (old) => change(old as Places));
+      expect(JSON.parse((await storedText())!)).toEqual(expected);
+    });
+  });
+
   it('is not lost with an element that the schema drops, beside one that it shortens', async () => {
     const known = z.array(member).transform((all) => all.filter(({ user }) => user !== 'newer'));
     const stored = JSON.stringify({ members: [admin, { ...eve, user: 'newer' }] });
