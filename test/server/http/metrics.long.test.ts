@@ -275,6 +275,13 @@ function nodeWith(partitions: readonly number[]): NodeReadings {
     scrubs: { everyMs: 1000, overdue: [], unscrubbed: 0 },
     rangeChecks: { unchanged: 0 },
     atomicReads: { lock_free: 0 },
+    instantReads: {
+      instants: { unchanged: 2 },
+      expiredReads: 0,
+      openViews: 1,
+      closed: { age: 0 },
+      cuts: { taken: 0, failed: 0, pausedMs: 0 },
+    },
     transactions: { committed: 0, failed: 0, unknown: 0, retried: 0, unresolved: 0, oldestMs: 0 },
     auth: {
       required: true,
