@@ -22,7 +22,7 @@ function throughNode(url: string): Deleter {
   };
   return {
     revoke: (lease) => send(`/v1/leases/${lease}`, 204),
-    deletePrefix: async (prefix) => {
+    deletePrefix: async (prefix): Promise<unknown> => {
       const query = new URLSearchParams({ prefix, confirm: prefix });
       return (await send(`/v1/kv?${query.toString()}`, 200)).json();
     },

@@ -64,7 +64,7 @@ describe('among three nodes', () => {
     await using store = connect(healthy.url, { timeoutMs: 60_000 });
     const written = store.set('key', 'value');
     await expect
-      .poll(async () => (await fetch(`${node.url}/readyz`)).json())
+      .poll(async (): Promise<unknown> => (await fetch(`${node.url}/readyz`)).json())
       .toMatchObject({
         status: 'not_ready',
         reasons: expect.arrayContaining([expect.stringContaining(`the disk of ${node.dataDir}`)]) as unknown,

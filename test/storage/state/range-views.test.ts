@@ -17,11 +17,11 @@ async function openGroup() {
   return {
     storage,
     apply: (...writes: StateWrite[]): void => storage.stageState(p1, writes, machineState((index += 1))),
-    open(options: Partial<RangeViewOptions> = {}): RangeView {
+    open: (options: Partial<RangeViewOptions> = {}): RangeView => {
       views.push(storage.openRangeView(p1, { bounds, expiredBy: 0, hashMax: undefined, ...options }));
       return views.at(-1)!;
     },
-    async close(): Promise<void> {
+    close: async (): Promise<void> => {
       for (const view of views) view.close();
       await storage.close();
     },
