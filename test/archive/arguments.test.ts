@@ -14,11 +14,15 @@ afterAll(() => rmSync(archive, { recursive: true, force: true }));
 
 it.each([
   [{ keep: undefined }, 'keep is undefined'],
-  [{ every: 1000 }, '"1000ms" or "1000s"'],
+  [{ every: 3601 }, 'a duration from 100ms to 1h'],
   [{ maxPauseMs: '100' }, 'maxPauseMs must be a number'],
   [{ retention: '30d' }, 'Unknown property "retention"'],
 ])('followBackup refuses %o', (options, message) => {
   expect(() => followBackup(store, archive, options as never)).toThrow(message);
+});
+
+it.each([1000, 3600])('followBackup takes an interval of %d seconds, whatever its digits', async (every) => {
+  expect(await followBackup(store, archive, { every, closeTimeoutMs: 60_000 }).close()).toBe(true);
 });
 
 it.each(['undefined', 'undefined/backups', 's3://undefined/shop', 'null/backups'])(
